@@ -261,7 +261,7 @@ func (c *Consumer) sendOnce(ctx context.Context, r *commit) (refused, error) {
 	if err != nil {
 		return nil, err
 	}
-	req := offsetslog.CommitRequest{Group: c.opts.Group, Member: member}
+	req := offsetslog.CommitRequest{Group: c.opts.Group, Member: member, Owner: c.owner}
 	for _, p := range parts {
 		offset := c.lowered(r.offsets[p])
 		if err := c.onDisk(ctx, offset); err != nil {

@@ -32,6 +32,7 @@ type Consumer struct {
 	caller   atomic.Uint64 // see callOut
 	// ownsCommits says that a Queue or ExactlyOnce makes the commits, and no program.
 	ownsCommits bool
+	owner       string // names a Queue to the coordinator, which then refuses the commits of others
 
 	// life ends with Close, and background counts what runs until then.
 	life       context.Context
@@ -207,8 +208,8 @@ func checkTopics(topics []string) error {
 // nothing keeps another from reading them, too. Those it had before go on where they
 // are, and those that go are committed first, as by Close; a failure
 // of that is told to Events.CommitFailed. The error is ErrMode, ErrClosed, that of ctx or
-// offsetslog.ErrInvalidTopic, and then nothing has changed. The commits of the group do not
-// expire while the consumer has partitions.
+// offsetslog.ErrInvalidTopic, and then nothing has changed. While the consumer has partitions, the
+// commits of the group do not expire, and cannot be reset or deleted: see offsetslog.ErrAssigned.
 func (c *Consumer) Assign(ctx context.Context, partitions ...offsetslog.TopicPartition) error {
 	for _, tp := range partitions {
 		if len(tp.Topic) > 249 {
@@ -240,7 +241,7 @@ func (c *Consumer) Assign(ctx context.Context, partitions ...offsetslog.TopicPar
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.dropLocked(going)
-	c.holdOffsetsLocked(len(partitions) > 0 && !c.mu.closed)
+	c.holdOffsetsLocked(partitions)
 	for _, tp := range partitions {
 		c.addLocked(tp)
 	}

@@ -20,14 +20,20 @@ func AppOptions(group string, store Coordinator) Options {
 	}
 }
 
-// holdOffsetsLocked keeps the commits of a consumer that is no member from expiring.
-func (c *Consumer) holdOffsetsLocked(hold bool) {
-	switch release := c.mu.releaseOffsets; {
-	case hold && release == nil && c.opts.Coordinator != nil:
-		c.mu.releaseOffsets = c.opts.Coordinator.HoldOffsets(c.opts.Group)
-	case !hold && release != nil:
-		release()
-		c.mu.releaseOffsets = nil
+// holdOffsetsLocked keeps the commits of a consumer that is no member from expiring, and from being reset. It replaces
+// the earlier hold without a gap. No partitions end it.
+func (c *Consumer) holdOffsetsLocked(partitions []offsetslog.TopicPartition) {
+	earlier := c.mu.releaseOffsets
+	c.mu.releaseOffsets = nil
+	if store := c.opts.Coordinator; store != nil && len(partitions) > 0 && !c.mu.closed {
+		unmark, release := store.MarkAssigned(c.opts.Group, c.owner, partitions), store.HoldOffsets(c.opts.Group)
+		c.mu.releaseOffsets = func() {
+			release()
+			unmark()
+		}
+	}
+	if earlier != nil {
+		earlier()
 	}
 }
 

@@ -461,7 +461,7 @@ func (c *Consumer) leave(ctx context.Context) error {
 	m := g.member
 	g.silenceLocked()
 	*g = membership{member: stranger}
-	c.holdOffsetsLocked(false)
+	c.holdOffsetsLocked(nil)
 	c.mu.Unlock()
 	if m.ID != "" && m.InstanceID == "" {
 		_ = c.opts.Coordinator.LeaveGroup(ctx, c.opts.Group, m)

@@ -22,6 +22,7 @@ type Coordinator interface {
 	Heartbeat(ctx context.Context, group string, m offsetslog.Member) error
 	LeaveGroup(ctx context.Context, group string, m offsetslog.Member) error
 	HoldOffsets(group string) (release func())
+	MarkAssigned(group, owner string, partitions []offsetslog.TopicPartition) (release func())
 	OffsetRetention(topic string) time.Duration
 	SkipCommit(group string) error
 	Closed() bool

@@ -70,6 +70,8 @@ func (q Queue) DeadLetterTopic() string { return q.Topic + "." + q.Group + ".dea
 //
 // Run returns an error if it cannot read a job or store an outcome; the next Run goes on
 // there. A second Run of the same queue at the same time returns ErrConcurrent.
+//
+// Stop the queue before you reset or delete its group. While it runs, that fails with offsetslog.ErrAssigned.
 func (q Queue) Run(ctx context.Context, dir *seglog.Dir, store Coordinator, work func(context.Context, Job) error) error {
 	r := &queueRun{Queue: q, dir: dir, work: work, finished: make(chan struct{}, 1)}
 	if err := r.run(ctx, store); err != nil {
@@ -148,7 +150,7 @@ func (r *queueRun) run(outer context.Context, store Coordinator) (err error) {
 	if err != nil {
 		return err
 	}
-	r.consumer.ownsCommits = true
+	r.consumer.ownsCommits, r.consumer.owner = true, "queue of "+r.Topic
 	defer func() {
 		if err = errors.Join(err, r.consumer.Close()); err == nil {
 			r.deleteLastFinished(outer, store)

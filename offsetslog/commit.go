@@ -47,6 +47,8 @@ type CommitRequest struct {
 	// Version is the version of the OffsetCommit request being served, if any. It determines which
 	// error codes are returned. 0 means the newest version.
 	Version int16
+	// Owner is that of [Store.MarkAssigned]. An application leaves it empty.
+	Owner string
 }
 
 // Commit commits offsets. It returns once they are on disk (unless Options.Sync is seglog.SyncNever)
@@ -59,6 +61,9 @@ type CommitRequest struct {
 // committed. Any other error means that nothing was committed. A commit to a share group fails with
 // ErrGroupNotFound.
 //
+// Commit does not move a running consumer, whose next commit replaces the offset. To move a group, use Reset, which
+// checks that none runs. The partitions of a running consumer.Queue refuse other commits with ErrUnknownMember.
+//
 // The offsets form one batch of the log, so a crash leaves all of them or none. Concurrent commits
 // share one fsync (group commit).
 func (s *Store) Commit(ctx context.Context, r CommitRequest) error {
@@ -67,12 +72,28 @@ func (s *Store) Commit(ctx context.Context, r CommitRequest) error {
 		return err
 	}
 	if r.Version != 0 { // a Kafka client knows epochs
-		return s.commit(ctx, p, r)
+		return s.commitOfClient(ctx, p, r)
 	}
 	return s.commitChecked(r.Group, r.Offsets, func(offsets []Commit) error {
 		r.Offsets = offsets
 		return s.commit(ctx, p, r)
 	})
+}
+
+// commitOfClient treats a commit from outside the group as a reset, because the protocol has no other request for one.
+func (s *Store) commitOfClient(ctx context.Context, p *partition, r CommitRequest) error {
+	if r.Member == nil || r.Member.Generation < 0 {
+		partitions := make([]TopicPartition, len(r.Offsets))
+		for i := range r.Offsets {
+			partitions[i] = r.Offsets[i].TopicPartition
+		}
+		end, err := p.beginReset(r.Group, partitions)
+		if err != nil {
+			return ErrUnknownMember // Kafka's answer for a group with members
+		}
+		defer end()
+	}
+	return s.commit(ctx, p, r)
 }
 
 func (s *Store) commit(ctx context.Context, p *partition, r CommitRequest) error {
@@ -123,9 +144,11 @@ func (p *partition) mayCommitLocked(r *CommitRequest, transactional bool) error 
 		m = &nobody
 	}
 	g := p.mu.groups[r.Group]
-	switch {
+	switch foreign := p.checkOwnerLocked(r); {
 	case p.mu.closed:
 		return ErrNotAvailable
+	case foreign != nil && m.Generation < 0:
+		return foreign
 	case g == nil && m.Generation < 0:
 		return nil
 	case g == nil && (transactional || r.Version > 0 && r.Version < 9):

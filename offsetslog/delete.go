@@ -14,6 +14,11 @@ func (s *Store) DeleteOffsets(ctx context.Context, group string, partitions []To
 	if err != nil {
 		return err
 	}
+	end, err := p.beginReset(group, partitions)
+	if err != nil {
+		return err
+	}
+	defer end()
 	var refused refusals
 	err = p.update(func(e *encoder) (err error) {
 		refused, err = p.mu.groups[group].deleteOffsets(e, partitions)
@@ -81,7 +86,7 @@ func (g *group) isSubscribed(topic string) bool {
 }
 
 // DeleteGroup removes a group and its offsets, and returns once the removal is on disk. It returns
-// ErrNonEmptyGroup if the group has members, and ErrGroupNotFound if the group does not exist. A crash
+// ErrNonEmptyGroup if the group has members or is held by HoldOffsets, and ErrGroupNotFound if it does not exist. A crash
 // during the call may leave the group with some of its offsets. While a share.Coordinator is open, use its
 // DeleteGroup, which also removes the states of a share group.
 func (s *Store) DeleteGroup(ctx context.Context, group string) error {
@@ -89,6 +94,11 @@ func (s *Store) DeleteGroup(ctx context.Context, group string) error {
 	if err != nil {
 		return err
 	}
+	end, err := p.beginReset(group, nil)
+	if err != nil {
+		return err
+	}
+	defer end()
 	return p.update(func(e *encoder) error {
 		g := p.mu.groups[group]
 		err := g.mayDelete(false)

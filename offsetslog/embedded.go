@@ -38,7 +38,9 @@ func (p *partition) dropInProcess(g *group) {
 }
 
 // HoldOffsets keeps the offsets of a group from expiring until the returned function is called. It is
-// for readers that commit without being members, such as a consumer that uses Assign.
+// for readers that commit without being members, such as a consumer that uses Assign. Meanwhile the group is
+// not empty: Reset and deletions fail with ErrAssigned, and the commits of Kafka clients that are no members with
+// ErrUnknownMember. See also MarkAssigned.
 func (s *Store) HoldOffsets(group string) (release func()) {
 	p := s.partitions[PartitionFor(group, s.Partitions())]
 	add := func(n int) {

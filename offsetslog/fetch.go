@@ -86,6 +86,9 @@ func (p *partition) fetch(r FetchRequest) []Fetched {
 	fetched := make([]Fetched, len(r.Partitions))
 	for i, tp := range r.Partitions {
 		fetched[i] = g.fetch(tp, r.RequireStable)
+		if r.RequireStable && p.awaitsResetLocked(r.Group, tp) {
+			fetched[i] = Fetched{tp, none, ErrUnstable}
+		}
 	}
 	return fetched
 }

@@ -28,7 +28,8 @@ func (t GroupType) String() string {
 type GroupListing struct {
 	Group string
 	// State is Empty for a group that never had members. For a group that the Store does not
-	// coordinate, State is Stable if the group has members, and Empty otherwise.
+	// coordinate, State is Stable if the group has members, and Empty otherwise. While HoldOffsets holds a
+	// group without members, it is Stable, and the readers of MarkAssigned count as its members.
 	State State
 	Type  GroupType
 	// ProtocolType is "consumer" for consumers, and "" for a group that never had
@@ -48,7 +49,8 @@ func (s *Store) Groups(ctx context.Context) ([]GroupListing, error) {
 		p.mu.RLock()
 		defer p.mu.RUnlock()
 		for _, g := range p.mu.groups {
-			all = append(all, g.listing())
+			l, _ := p.listingLocked(g)
+			all = append(all, l)
 		}
 		return nil
 	})
@@ -128,7 +130,11 @@ func (s *Store) DescribeGroup(ctx context.Context, group string) (GroupDescripti
 	if g == nil {
 		return GroupDescription{}, ErrGroupNotFound
 	}
-	d := GroupDescription{GroupListing: g.listing()}
+	l, readers := p.listingLocked(g)
+	d := GroupDescription{GroupListing: l}
+	if readers {
+		d.Members = p.describeReadersLocked(group)
+	}
 	if c := g.consumer(); c != nil {
 		s.describeConsumer(c, &d)
 	} else if g.share() != nil && s.opts.Topics != nil {

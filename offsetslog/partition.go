@@ -46,7 +46,9 @@ type partition struct {
 		damaged     int
 		problems    []error
 		closed      bool
-		held        map[string]int // see HoldOffsets
+		held        map[string]int           // see HoldOffsets
+		assigned    map[string][]*assignment // see MarkAssigned
+		resets      []*resetting
 	}
 }
 
@@ -63,7 +65,7 @@ type change struct {
 
 func newPartition(s *Store, n int32, exists bool) *partition {
 	p := &partition{store: s, n: n, name: TopicPartition{Topic, n}.String(), sequences: map[int64]sequence{}}
-	p.mu.state, p.mu.held = newState(), map[string]int{}
+	p.mu.state, p.mu.held, p.mu.assigned = newState(), map[string]int{}, map[string][]*assignment{}
 	p.mu.assigns = s.opts.Topics != nil
 	p.loaded.Store(!exists && !s.opts.Elsewhere) // nothing to load
 	return p

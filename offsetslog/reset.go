@@ -126,17 +126,30 @@ type ResetRow struct {
 
 var errNoTarget = fmt.Errorf("%w: no target", ErrInvalidRequest)
 
-// Reset moves the committed offsets of a group. It returns ErrNonEmptyGroup if the group has members.
-// Otherwise it returns a row for each partition. If a row has an Err, that partition is left unchanged.
-// The offsets of all other partitions are written in one commit, with metadata that begins with
-// "reset".
+// Reset moves the committed offsets of a group. It returns ErrNonEmptyGroup if the group has members,
+// or a consumer or queue that runs in this process (ErrAssigned). Otherwise it returns a row for each partition.
+// If a row has an Err, that partition is left unchanged. The offsets of all other partitions are written in one
+// commit, with metadata that begins with "reset".
 func (s *Store) Reset(ctx context.Context, r ResetRequest) ([]ResetRow, error) {
 	if r.To.find == nil {
 		return nil, errNoTarget
 	}
-	if err := s.mayReset(ctx, &r); err != nil {
+	op := Describe
+	if r.Execute {
+		op = Read
+	}
+	p, err := s.group(ctx, op, r.Group)
+	if err != nil {
 		return nil, err
 	}
+	if err := p.mayReset(r.Group); err != nil {
+		return nil, err
+	}
+	end, err := p.beginReset(r.Group, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
 	fetched, err := s.Fetch(ctx, FetchRequest{Group: r.Group, Partitions: r.Partitions})
 	if err != nil {
 		return nil, err
@@ -155,18 +168,10 @@ func (s *Store) Reset(ctx context.Context, r ResetRequest) ([]ResetRow, error) {
 	return rows, err
 }
 
-func (s *Store) mayReset(ctx context.Context, r *ResetRequest) error {
-	op := Describe
-	if r.Execute {
-		op = Read
-	}
-	p, err := s.group(ctx, op, r.Group)
-	if err != nil {
-		return err
-	}
+func (p *partition) mayReset(group string) error {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	switch g := p.mu.groups[r.Group]; {
+	switch g := p.mu.groups[group]; {
 	case g != nil && g.state() != Empty:
 		return fmt.Errorf("%w: its state is %s", ErrNonEmptyGroup, g.state())
 	case g.isShare():

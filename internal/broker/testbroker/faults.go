@@ -78,7 +78,7 @@ func (f *Faults) Next(kind kmsg.Key) (fault server.Fault) {
 func ForgetGroup(srv *server.Server, group string) error {
 	ctx, groups := context.Background(), srv.Groups()
 	var err error = offsetslog.ErrNonEmptyGroup
-	for errors.Is(err, offsetslog.ErrNonEmptyGroup) { // a member can join between the two calls
+	for errors.Is(err, offsetslog.ErrNonEmptyGroup) && !errors.Is(err, offsetslog.ErrAssigned) { // a member can join between the two calls
 		if err = groups.Hooks().RemoveMembers(ctx, group); err == nil {
 			err = srv.Shares().DeleteGroup(ctx, group)
 		}

@@ -19,7 +19,9 @@ type group struct {
 	name      string
 	groups    *kafka.Groups
 	committed map[offsetslog.TopicPartition]place
-	sources   []*source
+	// stored has the offsets that the broker had at the start, or has got from this run.
+	stored  map[offsetslog.TopicPartition]int64
+	sources []*source
 }
 
 // place is a committed offset. Its leader epoch tells whether the records below it have been replaced since.
@@ -41,7 +43,7 @@ func openGroup(ctx context.Context, s *logdir.Selection, name string) (*group, e
 	if slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Broker == nil || t.Broker.Client != first.Client }) {
 		return nil, app.Hint(app.UsageErrorf("--group needs the topics of one running broker"), "kafka://HOST:PORT/TOPIC")
 	}
-	g := &group{app: s.App, name: name, groups: first.Client.Groups(), committed: map[offsetslog.TopicPartition]place{}}
+	g := &group{app: s.App, name: name, groups: first.Client.Groups(), committed: map[offsetslog.TopicPartition]place{}, stored: map[offsetslog.TopicPartition]int64{}}
 	if d, err := g.groups.DescribeGroup(ctx, name); err == nil && d.Type == offsetslog.ShareGroup { // CheckEmpty meets an error again
 		return nil, app.Hint(app.NotFoundf("--group %s: it is a share group, which has no committed offsets", name),
 			"another group; or --from with a start offset that logtool offsets list shows")
@@ -55,6 +57,7 @@ func openGroup(ctx context.Context, s *logdir.Selection, name string) (*group, e
 	for _, f := range fetched {
 		if f.Offset >= 0 {
 			g.committed[f.TopicPartition] = place{f.Offset, f.LeaderEpoch}
+			g.stored[f.TopicPartition] = f.Offset
 		}
 	}
 	return g, err
@@ -108,6 +111,9 @@ func (g *group) commit(ctx context.Context) error {
 	defer cancel()
 	err := checkTopics(ctx, read)
 	if err == nil {
+		err = g.checkUnmoved(ctx, r.Offsets)
+	}
+	if err == nil {
 		err = g.groups.Commit(ctx, r)
 	}
 	if err != nil {
@@ -116,8 +122,27 @@ func (g *group) commit(ctx context.Context) error {
 	}
 	for _, o := range r.Offsets {
 		g.committed[o.TopicPartition] = place{o.Offset, o.LeaderEpoch}
+		g.stored[o.TopicPartition] = o.Offset
 	}
 	return nil
+}
+
+// checkUnmoved keeps a commit from undoing a reset. The broker allows one, because cat is no member of the group.
+func (g *group) checkUnmoved(ctx context.Context, offsets []offsetslog.Commit) error {
+	r := offsetslog.FetchRequest{Group: g.name}
+	for _, o := range offsets {
+		r.Partitions = append(r.Partitions, o.TopicPartition)
+	}
+	if r.Partitions == nil {
+		return nil
+	}
+	fetched, err := g.groups.Fetch(ctx, r)
+	for _, f := range fetched {
+		if was, had := g.stored[f.TopicPartition]; f.Offset >= 0 && (!had || f.Offset != was) { // an offset that is gone may have expired
+			return fmt.Errorf("the offset of %s was set to %d meanwhile; run cat again to continue there", f.TopicPartition, f.Offset)
+		}
+	}
+	return err
 }
 
 // warnOfTypo warns if the name of a new group is near that of an existing one.

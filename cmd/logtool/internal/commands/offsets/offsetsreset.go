@@ -67,7 +67,8 @@ The flags are those of kafka-consumer-groups.sh --reset-offsets. It resets the t
 partition is out of range, that partition is not changed. --clamp uses the nearest valid
 offset instead, as Kafka's tool always does.
 
-A group with members cannot be reset. When the broker is stopped, groups have no members.
+A group with members cannot be reset. A queue or a consumer that runs in the program of
+seglog's server counts as one. When the broker is stopped, groups have no members.
 
 For a share group it moves the start offsets, and forgets which later records were finished.
 A new group is a classic one unless you pass --share. --all-groups leaves share groups out.`,
