@@ -183,18 +183,23 @@ func (f *SizeFlag) Set(s string) error {
 // sinceFlag is an age that may also be given as a time in the past.
 type sinceFlag struct {
 	*AgeFlag
-	app *App
+	app  *App
+	asOf *time.Time
 }
 
-// NewSinceFlag returns a flag that sets age from an AGE, or from a TIME in the past.
-func NewSinceFlag(a *App, age *time.Duration) pflag.Value { return sinceFlag{(*AgeFlag)(age), a} }
+// NewSinceFlag returns a flag that sets age from an AGE, or from a TIME in the past. The age counts back from asOf,
+// so that the bound does not move while the command runs.
+func NewSinceFlag(a *App, age *time.Duration, asOf *time.Time) pflag.Value {
+	return sinceFlag{(*AgeFlag)(age), a, asOf}
+}
 
 func (f sinceFlag) Set(s string) error {
+	now := f.app.Now()
+	*f.asOf = now
 	notAnAge := f.AgeFlag.Set(s)
 	if notAnAge == nil {
 		return nil
 	}
-	now := f.app.Now()
 	at, err := typed.Time(strings.TrimPrefix(s, "@"), now)
 	switch {
 	case err != nil && strings.ContainsAny(s, "@/:"):
@@ -205,7 +210,7 @@ func (f sinceFlag) Set(s string) error {
 		return notAnAge
 	}
 	f.app.NoteTime(s, at.UnixMilli())
-	*f.AgeFlag = AgeFlag(now.Sub(at))
+	*f.AgeFlag = AgeFlag(time.UnixMilli(now.UnixMilli()).Sub(time.UnixMilli(at.UnixMilli())))
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/record"
 )
@@ -159,4 +160,32 @@ func TestDamageThatMayHideARangeByTimeIsReported(t *testing.T) {
 		require.Equal(t, 3, got.status, "%v: %v", args, got)
 	}
 	require.Equal(t, "h4 ", succeeds(t, "cat", recovered, "--format", "%k "))
+}
+
+func TestATimeMeansItsMillisecond(t *testing.T) {
+	t.Parallel()
+	data, log := writeHours(t, func(log *seglog.Log) {
+		for _, hour := range []int{1, 2, 5} {
+			mustAppend(t, log, nil, atHour(hour))
+			testkit.Roll(t, log)
+		}
+	})
+	const from, to = "@2026-09-01T02:00:00.0009Z", "@2026-09-01T05:00:00.0009Z"
+	clock := time.Date(2026, 10, 1, 0, 0, 0, 500_000, time.UTC)
+	slow := app.Env{Now: func() time.Time {
+		clock = clock.Add(time.Second)
+		return clock
+	}}
+	trimmed := runIn(t, slow, "trim", log, "--older-than", from, "--yes")
+	require.Zero(t, trimmed.status, trimmed.stderr)
+	require.Equal(t, "h2 h5 ", succeeds(t, "cat", log, "--format", "%k "))
+	require.Equal(t, "h2", hoursIn(succeeds(t, "dump", log, "--records", "--from", from, "--to", to)))
+
+	server := startConsole(t, "serve", data)
+	require.Equal(t, "h2", hoursIn(server.export("hours", "go", from, "until", to)))
+	for _, where := range []string{data, server.broker()} {
+		require.Equal(t, "h2 ", succeeds(t, "cat", where, "--format", "%k ", "--from", from, "--to", to))
+		require.Equal(t, "h5 ", succeeds(t, "cat", where, "--format", "%k ", "--from", to))
+		require.Contains(t, succeeds(t, "offsets", "reset", where, "--group", "g", "--topic", "hours", "--to-datetime", from, "-o", "json"), `"offset":1,`)
+	}
 }

@@ -57,7 +57,7 @@ script, pass --yes.`,
 	}
 	flags := cmd.Flags()
 	flags.Var(app.NewPastOffsetFlag(&opts.before, a.Now), "before", "delete records below this offset: start, end, N, -N from the end, or @TIME")
-	flags.Var(app.NewSinceFlag(a, &opts.olderThan), "older-than", "delete segments whose records are all older than this, such as 36h, 7d or a TIME")
+	flags.Var(app.NewSinceFlag(a, &opts.olderThan, &opts.asOf), "older-than", "delete segments whose records are all older than this, such as 36h, 7d or a TIME")
 	flags.Var((*app.SizeFlag)(&opts.keepSize), "keep-size", "delete the oldest segments but keep at least this much, such as 10GiB")
 	flags.Var((*app.SizeFlag)(&opts.free), "free", "delete the oldest segments of all topics to free this much, such as 20GB")
 	logdir.AddTopicFlag(cmd, &opts.topics)
@@ -76,6 +76,7 @@ type trimOptions struct {
 	before    app.OffsetFlag
 	olderThan time.Duration // 0: not given
 	keepSize  int64         // likewise
+	asOf      time.Time     // when olderThan was given
 	free      int64
 	topics    []string
 	holds     offsets.Holds
@@ -235,6 +236,7 @@ func (o *trimOptions) plan(ctx context.Context, t logdir.Target, log *seglog.Log
 		return trimmed{}, err
 	}
 	bounds, facts, policy := log.Offsets(), logdir.RetentionFacts(o.app, log, all), retention.Unlimited
+	now := o.app.Now()
 	switch {
 	case o.before.IsSet():
 		start, _, err := o.before.Resolve(log)
@@ -246,11 +248,11 @@ func (o *trimOptions) plan(ctx context.Context, t logdir.Target, log *seglog.Log
 		}
 		facts.Start = max(start, bounds.Start)
 	case o.olderThan > 0:
-		policy.Time = o.olderThan
+		policy.Time, now = o.olderThan, o.asOf
 	case o.keepSize > 0:
 		policy.Bytes = o.keepSize
 	}
-	plan, err := facts.Plan(ctx, policy, o.app.Now().UnixMilli())
+	plan, err := facts.Plan(ctx, policy, now.UnixMilli())
 	n := len(plan.Segments)
 	if err == nil && plan.HeldBy != nil {
 		err = o.warnOfFuture(log, all[n].BaseOffset, plan.HeldBy.Timestamp)
