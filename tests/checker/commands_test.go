@@ -240,7 +240,7 @@ func (w *world) alterTopic() {
 	})
 	// The new partition stays empty, but all groups rebalance, and the forwarder adds it to its target.
 	count := strings.Count(strings.Join(w.glob(topic+"-*"), "\n"), "\n") + 1
-	w.run("topics alter", w.server.dir, topic, "--partitions", count+1)
+	w.run("topics alter", w.server.dir, topic, "--partitions", count+1, "--force", topic)
 }
 
 // parked is a group without members.

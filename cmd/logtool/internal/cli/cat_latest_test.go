@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -199,5 +200,89 @@ func TestAFollowerSaysWhatItHasMissed(t *testing.T) {
 			}
 			require.NotContains(t, b.get(b.followLink(link)), "could be shown")
 		})
+	}
+}
+
+func TestLatestNamesAKeyThatIsInSeveralPartitions(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	succeeds(t, "topics", "create", data, "users", "--partitions", "3", "--set", "cleanup.policy=compact")
+	succeeds(t, "topics", "create", data, "visitors", "--partitions", "2")
+	dir, err := seglog.OpenDir(data, seglog.DirOptions{ManualMaintenance: true, Log: seglog.Options{Sync: seglog.SyncNever}})
+	require.NoError(t, err)
+	partition := func(topic string, n int32) *seglog.Log {
+		log, err := dir.Partition(topic, n)
+		require.NoError(t, err)
+		return log
+	}
+	put(t, partition("users", 0), nil, "ann=old", "bob=old", "cy=old", "cy", "dan=only")
+	put(t, partition("users", 1), nil, "bob", "cy", "eve=only", "ann=new")
+	put(t, partition("users", 2), &seglog.AppendOptions{Producer: &seglog.Producer{ID: 1, Transactional: true}}, "dan=aborted")
+	_, err = partition("users", 2).AbortTransaction(1, nil)
+	require.NoError(t, err)
+	put(t, partition("visitors", 1), nil, "eve=visitor")
+	require.NoError(t, dir.Close())
+	check := func(path string) {
+		latest := func(args ...string) result {
+			return run(t, append([]string{"cat", path, "--latest", "--format", "%k=%v,", "--quiet"}, args...)...)
+		}
+		got := latest()
+		require.Equal(t, 3, got.status, got.stderr)
+		require.Equal(t, "dan=only,eve=only,eve=visitor,", got.stdout)
+		for _, key := range []string{"ann", "bob"} {
+			require.Equal(t, 1, strings.Count(got.stderr, `users: the key "`+key+`" has no latest value: it is in the partitions 0, 1`+"\n"), got.stderr)
+		}
+		require.Contains(t, got.stderr, "2 keys are left out")
+		for _, args := range [][]string{{"--key", "bob"}, {"--value-match", "old"}, {"--from", "3", "--key", "ann"}, {"-n", "1"}} {
+			got := latest(args...)
+			require.Equal(t, 3, got.status, args)
+			require.NotRegexp(t, "ann|bob", got.stdout, args)
+		}
+		require.Equal(t, result{stdout: "dan=only,"}, latest("--key", "dan"))
+		require.Equal(t, 4, latest("--key", "cy").status)
+		require.Equal(t, "old\nnew\n", succeeds(t, "cat", path, "--last", "--key", "ann", "--format", `%v\n`))
+	}
+	check(data)
+	server := startServing(t, data)
+	check(data)
+	check("kafka://" + server.addr)
+}
+
+func TestAddingPartitionsToACompactedTopicNeedsForce(t *testing.T) {
+	t.Parallel()
+	closed, served, program := t.TempDir(), t.TempDir(), t.TempDir()
+	refused := func(where, topic string, args ...string) {
+		t.Helper()
+		alter := append([]string{"topics", "alter", where, topic, "--partitions", "2"}, args...)
+		before := succeeds(t, "topics", "list", where)
+		got := run(t, alter...)
+		require.Equal(t, 1, got.status, got)
+		require.Contains(t, got.stderr, topic+" is compacted")
+		require.Contains(t, got.stderr, "--force "+topic)
+		require.Equal(t, 1, run(t, append(alter, "--force", "other")...).status)
+		require.Equal(t, before, succeeds(t, "topics", "list", where))
+		require.Contains(t, succeeds(t, append(alter, "--force", topic)...), "2 partitions")
+		succeeds(t, alter...) // it adds none
+	}
+	broker := "kafka://" + startServing(t, served).addr
+	for i, where := range []string{closed, served, broker} {
+		users, events := fmt.Sprint("users", i), fmt.Sprint("events", i)
+		succeeds(t, "topics", "create", where, users, "--set", "cleanup.policy=compact,delete")
+		succeeds(t, "topics", "create", where, events)
+		refused(where, users, "--set", "retention.ms=86400000")
+		refused(where, events, "--set", "cleanup.policy=compact")
+		succeeds(t, "topics", "alter", where, events, "--partitions", "3", "--set", "cleanup.policy=delete")
+		succeeds(t, "topics", "alter", where, events, "--partitions", "4")
+	}
+	for _, opts := range []seglog.DirOptions{
+		{Log: seglog.Options{CleanupPolicy: seglog.CleanupCompact}},
+		{Topics: map[string]seglog.Options{"users": {CleanupPolicy: seglog.CleanupCompact}}},
+	} {
+		dir, err := seglog.OpenDir(program, opts)
+		require.NoError(t, err)
+		_, err = dir.EnsurePartition("users", 0)
+		require.NoError(t, errors.Join(err, dir.Close()))
+		refused(program, "users")
+		program = t.TempDir()
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -48,15 +49,17 @@ and says so on stderr; --from -N counts back from there, and --last looks past i
 --uncommitted prints all records, and marks these with [aborted] or [open transaction].
 
 --from @A --to @B selects exactly the records with A <= time < B, even if timestamps are
-out of order. Either flag works alone. --follow ends when the clock has passed B. If --from N
+out of order. Either flag works alone. --follow ends when it has printed what had arrived when
+the clock passed B, and waits for open transactions that hide such records. If --from N
 names an offset in a gap, as compaction leaves them, cat begins at the next record and says
 so on stderr.
 
---latest prints what a compacted topic holds now: the last committed record of each key in
-each partition, in the order of their offsets. It leaves out deleted keys and records without
-a key. --from and the searches choose among these records, and never find an older value.
-It reads the log twice, and keeps only the keys in memory. After damage, it says that
-values may be outdated, and the exit status is 3.
+--latest prints what a compacted topic holds now: the last committed record of each key,
+by partition and offset. It leaves out deleted keys and records without a key. --from and
+the searches choose among these records, and never find an older value. It reads the logs
+twice, and keeps only the keys of one topic in memory. After damage, it says that values may
+be outdated, and the exit status is 3. A key that is in several of the partitions that it
+reads has no latest value: cat names it on stderr instead, and the exit status is 3 too.
 
 --follow says on stderr if records were deleted, or a tombstone has expired, before it could
 print them; a broker does not tell of the latter. It fails if printed records are truncated.
@@ -105,7 +108,7 @@ group, --from @A only chooses the start, and older records after it are printed 
 		GroupID:           app.GroupInspect,
 		Args:              app.SomeArgs("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations:       app.ExitStatus("0 done, 1 could not read or decode, 2 usage, 3 damage found, 4 no such offset or topic, or no\nrecord matches the search."),
+		Annotations:       app.ExitStatus("0 done, 1 could not read or decode, 2 usage, 3 damage found, or a key without a latest\nvalue, 4 no such offset or topic, or no record matches the search."),
 		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd, args) },
 	}
 	opts.span.AddFlags(cmd, a.Now)
@@ -201,7 +204,7 @@ func (o *catOptions) checkLatest() error {
 
 func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 	o.committed = o.committed && !o.uncommitted
-	c := &catter{catOptions: o}
+	c := &catter{catOptions: o, refreshed: o.app.Now()}
 	defer c.it.Close()
 	c.text, err = parseFormat(o.format, o.key.Value, o.value.Value)
 	if err != nil {
@@ -258,7 +261,8 @@ type catter struct {
 	*catOptions
 	selection *logdir.Selection
 	text      recordFormat
-	group     *group // nil without --group
+	group     *group    // nil without --group
+	refreshed time.Time // the logs show everything that had arrived by then
 
 	printed, unmarked int64
 	damage            error
@@ -290,6 +294,9 @@ func (c *catter) result(ctx context.Context) error {
 
 // read reads the logs one by one, or all together for --follow and --reverse.
 func (c *catter) read(ctx context.Context) error {
+	if c.latest {
+		return c.readLatest(ctx)
+	}
 	var together []*source
 	for _, t := range c.selection.Logs {
 		s, err := c.openSource(t, false)
@@ -301,21 +308,26 @@ func (c *catter) read(ctx context.Context) error {
 		case c.last:
 			err = s.printLast(ctx)
 			s.close()
-		case c.latest:
-			err = s.printLatest(ctx)
-			s.close()
 		default:
 			err = s.forward(ctx)
 			s.close()
 		}
-		if errors.Is(err, errEnough) || c.selection.HandleError(ctx, t, err) != nil {
-			return cmp.Or(err, app.Interrupted(ctx))
+		if err := c.handle(ctx, t, err); err != nil {
+			return err
 		}
 	}
 	if c.reverse {
 		return c.newestFirst(ctx, together)
 	}
 	return c.followAll(ctx, together)
+}
+
+// handle returns nil if the run goes on with the other logs after this result of one.
+func (c *catter) handle(ctx context.Context, t logdir.Target, err error) error {
+	if errors.Is(err, errEnough) || c.selection.HandleError(ctx, t, err) != nil {
+		return cmp.Or(err, app.Interrupted(ctx))
+	}
+	return nil
 }
 
 // printLast prints the last matching record of a log, or the last one for each --key.
@@ -389,16 +401,20 @@ func (c *catter) newestFirst(ctx context.Context, sources []*source) error {
 
 // followAll polls the logs and prints new records until each log has reached --to.
 func (c *catter) followAll(ctx context.Context, sources []*source) error {
+	_, times, _ := c.span.Split() // check has seen the error
 	failures := map[string]int{}
 	for pass := 1; ; pass++ {
 		for _, s := range sources {
 			if err := s.forward(ctx); err != nil {
 				return err
 			}
+			if err := s.endAtTime(ctx); err != nil {
+				return err
+			}
 		}
-		now := c.app.Now()
-		sources = slices.DeleteFunc(sources, func(s *source) bool { return s.next >= s.to || s.times.Ended(now) })
-		if err := cmp.Or(c.app.Out.Flush(), c.group.commit(ctx)); err != nil || len(sources) == 0 {
+		sources = slices.DeleteFunc(sources, func(s *source) bool { return s.next >= s.to })
+		opening := len(failures) > 0 && times.Ended(c.refreshed)
+		if err := cmp.Or(c.app.Out.Flush(), c.group.commit(ctx)); err != nil || len(sources) == 0 && !opening {
 			return err
 		}
 		select {
@@ -406,6 +422,7 @@ func (c *catter) followAll(ctx context.Context, sources []*source) error {
 		case <-ctx.Done():
 			return app.Interrupted(ctx)
 		}
+		c.refreshed = c.app.Now()
 		var followed []logdir.Target
 		for _, s := range sources {
 			followed = append(followed, s.Target)
@@ -421,7 +438,7 @@ func (c *catter) followAll(ctx context.Context, sources []*source) error {
 				return err
 			}
 		}
-		if pass%listPasses == 0 {
+		if pass%listPasses == 0 || times.Ended(c.refreshed) {
 			added, err := c.openAdded(failures)
 			for _, s := range added {
 				defer s.close()
@@ -434,17 +451,38 @@ func (c *catter) followAll(ctx context.Context, sources []*source) error {
 	}
 }
 
-// openAdded opens the partitions that were added to the followed topics. It counts failed attempts in `failures`.
+// endAtTime turns a time in --to into an offset, once the log shows everything that had arrived by that time. It follows
+// a pass, so the rest of the log is hidden by an open transaction. Only the records of the range are waited for.
+func (s *source) endAtTime(ctx context.Context) error {
+	if s.timeEnded || !s.times.Ended(s.refreshed) {
+		return nil
+	}
+	hidden := min(s.to, s.log.Offsets().End)
+	s.to, s.timeEnded = s.next, true
+	return s.batches(ctx, s.next, hidden, s.times, func(b record.Batch) error {
+		if !b.IsControl() && s.times.Touches(b, &s.it) {
+			s.to = min(b.NextOffset(), hidden)
+		}
+		return nil
+	})
+}
+
+// openAdded opens the partitions that were added to the followed topics. `failures` counts the attempts for those that
+// it could not open yet.
 func (c *catter) openAdded(failures map[string]int) (sources []*source, _ error) {
 	added, err := c.selection.Added()
 	if err != nil {
 		return nil, err
 	}
+	maps.DeleteFunc(failures, func(path string, _ int) bool { // it may have been deleted
+		return !slices.ContainsFunc(added, func(t logdir.Target) bool { return t.Path == path })
+	})
 	for _, t := range added {
 		s, err := c.openSource(t, true)
 		if err == nil {
 			c.selection.Logs, c.selection.Single = append(c.selection.Logs, t), false
 			sources = append(sources, s)
+			delete(failures, t.Path)
 			if s.next > 0 {
 				c.app.Notef("warning: %s: offsets 0 to %d were deleted before they could be shown", s.Name(), s.next-1)
 			}

@@ -1,6 +1,7 @@
 package cat
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/record"
 )
 
@@ -18,6 +20,10 @@ import (
 type latest struct {
 	*source
 	offsets map[string]*int64 // of the keys that are still to be printed; pointers, so that an update copies no key
+	// The keys are collected from the offset `first` on, and printed from the offset `from` on.
+	first, from int64
+	// compared says that the topic has other partitions. `offsets` then keeps the deleted keys too.
+	compared bool
 	// closed is set once printing has begun. From then on no key is added, so none is printed twice.
 	closed  bool
 	keyless int64
@@ -32,29 +38,86 @@ const maxRounds = 20
 
 var errRestless = errors.New("compaction keeps removing records while they are read; try again")
 
-// printLatest prints the last committed record of each key that is not deleted.
-func (s *source) printLatest(ctx context.Context) error {
-	l := &latest{source: s, offsets: map[string]*int64{}}
-	s.reported = map[string]bool{}
-	err := l.printAll(ctx)
-	if err == nil || errors.Is(err, errEnough) {
-		l.warn()
+// readLatest prints the last committed record of each key that is not deleted, topic by topic.
+func (c *catter) readLatest(ctx context.Context) error {
+	type topic struct {
+		cluster *kafka.Client
+		name    string
 	}
-	return err
-}
-
-func (l *latest) printAll(ctx context.Context) error {
-	first := l.next
-	for range maxRounds {
-		if err := l.collect(ctx, first); err != nil {
+	var order []topic
+	partitions := map[topic][]logdir.Target{}
+	for _, t := range c.selection.Logs {
+		of := topic{name: cmp.Or(t.Topic, t.Path)}
+		if t.Broker != nil {
+			of.cluster = t.Broker.Client
+		}
+		if partitions[of] == nil {
+			order = append(order, of)
+		}
+		partitions[of] = append(partitions[of], t)
+	}
+	for _, of := range order {
+		if err := c.printTopic(ctx, partitions[of]); err != nil {
 			return err
 		}
-		if err := l.printCollected(ctx); err != nil || len(l.offsets) == 0 {
+	}
+	return nil
+}
+
+// printTopic collects the keys of all partitions before it prints any, because offsets order the records of a key only
+// within one partition.
+func (c *catter) printTopic(ctx context.Context, partitions []logdir.Target) error {
+	var logs []*latest
+	for _, t := range partitions {
+		s, err := c.openSource(t, false)
+		if err == nil {
+			defer s.close()
+			l := newLatest(s, len(partitions) > 1)
+			if err = l.collect(ctx); err == nil {
+				logs = append(logs, l)
+			}
+		}
+		if err := c.handle(ctx, t, err); err != nil {
+			return err
+		}
+	}
+	split := findSplitKeys(logs)
+	defer split.explain(c)
+	for _, l := range logs {
+		err := l.printAll(ctx, split)
+		if err == nil || errors.Is(err, errEnough) {
+			l.warn()
+		}
+		if err := c.handle(ctx, l.Target, err); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func newLatest(s *source, compared bool) *latest {
+	l := &latest{source: s, offsets: map[string]*int64{}, from: s.next, compared: compared}
+	s.reported = map[string]bool{}
+	if compared { // a record below --from may be newer than those in the other partitions
+		s.next = s.log.Offsets().Start
+		s.beginChecks()
+	}
+	l.first = s.next
+	return l
+}
+
+// printAll follows collect.
+func (l *latest) printAll(ctx context.Context, split *splitKeys) error {
+	for range maxRounds {
+		if err := l.printCollected(ctx, split); err != nil || len(l.offsets) == 0 {
 			return err
 		}
 		// These records have gone since the first pass. If compaction took them, newer ones follow.
 		l.closed = true
 		l.forget()
+		if err := l.collect(ctx); err != nil {
+			return err
+		}
 	}
 	return errRestless
 }
@@ -67,7 +130,7 @@ func (l *latest) forget() {
 
 // collect reads to the end of the log. Meanwhile compaction may remove a record in favor of one beyond that end. So it
 // reads on, until the log has not grown or the new part had no gap.
-func (l *latest) collect(ctx context.Context, first int64) error {
+func (l *latest) collect(ctx context.Context) error {
 	for round := range maxRounds {
 		stable, err := l.log.LastStableOffset()
 		if err != nil {
@@ -96,7 +159,7 @@ func (l *latest) collect(ctx context.Context, first int64) error {
 			return err
 		case errors.Is(check.Cause, seglog.ErrTombstoneExpired):
 			l.forget()
-			l.next = max(first, at.Start)
+			l.next = max(l.first, at.Start)
 			l.beginChecks()
 		case at.End == end && nowStable == stable, round > 0 && records >= end-from:
 			return nil
@@ -118,29 +181,31 @@ func (l *latest) note(ctx context.Context, b record.Batch, from int64) error {
 			l.undecodable(b, err)
 			break
 		}
+		at := r.Offset
+		if r.Value == nil {
+			at = noValue
+		}
 		switch offset := l.offsets[string(r.Key)]; {
 		case r.Offset < from:
 		case r.Key == nil:
-			if r.Offset >= l.counted {
+			if r.Offset >= max(l.counted, l.from) {
 				l.keyless++
 			}
-		case r.Value == nil && !l.closed:
+		case r.Value == nil && !l.closed && !l.compared:
 			delete(l.offsets, string(r.Key))
-		case r.Value == nil && offset != nil:
-			*offset = noValue
 		case offset != nil:
-			*offset = r.Offset
+			*offset = at
 		case !l.closed:
-			at := r.Offset
-			l.offsets[string(r.Key)] = &at
+			first := at // so that only a new key allocates
+			l.offsets[string(r.Key)] = &first
 		}
 	}
 	return nil
 }
 
 // printCollected applies the filters to the collected records. It leaves the keys whose record it has not found.
-func (l *latest) printCollected(ctx context.Context) error {
-	maps.DeleteFunc(l.offsets, func(_ string, offset *int64) bool { return *offset == noValue })
+func (l *latest) printCollected(ctx context.Context, split *splitKeys) error {
+	maps.DeleteFunc(l.offsets, func(_ string, offset *int64) bool { return *offset == noValue || *offset < l.from })
 	at := l.log.Offsets()
 	from, to := at.End, at.Start
 	for _, offset := range l.offsets {
@@ -154,7 +219,13 @@ func (l *latest) printCollected(ctx context.Context) error {
 		delete(l.offsets, string(r.Key))
 		return true
 	}
-	return l.batches(ctx, from, to, app.Times{}, func(b record.Batch) error { return l.batch(ctx, b, from, to, l.print) })
+	take := func(h *hit) error {
+		if split.report(l.source, h.Key) {
+			return nil
+		}
+		return l.print(h)
+	}
+	return l.batches(ctx, from, to, app.Times{}, func(b record.Batch) error { return l.batch(ctx, b, from, to, take) })
 }
 
 // warn says what the output does not cover.

@@ -43,6 +43,7 @@ type source struct {
 
 	next, to   int64 // the remaining offset range
 	times      app.Times
+	timeEnded  bool  // see endAtTime
 	heldPasses int   // how many passes in a row an open transaction has kept from advancing
 	scanned    int   // bytes read by the last scan
 	consumed   int64 // for --group: all below this offset was printed or filtered out; -1 at first

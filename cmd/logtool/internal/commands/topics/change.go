@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/layout"
 )
 
 // change is one run of create, alter or delete.
@@ -141,7 +143,7 @@ func newAlterCommand(a *app.App) *cobra.Command {
 		Short: "change a topic's settings, or add partitions",
 		Long: `Change the given settings of a topic, and keep its others. A lower retention deletes records
 at the broker's next check. Partitions can only be added, which sends most keys to another
-partition.`,
+partition. A compacted topic then keeps their old values, so it needs --force TOPIC.`,
 		Example: "  logtool topics alter kafka://localhost:9092/orders --set retention.ms=86400000\n" +
 			"  logtool topics alter data orders --unset retention.ms --partitions 6",
 	}
@@ -170,6 +172,11 @@ func (c *change) alter(ctx context.Context) error {
 		if 0 < c.partitions && c.partitions < has {
 			return fmt.Errorf("topic %q has %d partitions, and none can be removed", c.name, has)
 		}
+		if c.partitions > has {
+			if err := c.checkUncompacted(ctx, client, settings); err != nil {
+				return err
+			}
+		}
 		c.warnOfUnknown(ctx, client)
 		if len(settings)+len(c.unset) > 0 {
 			if err := client.AlterTopic(ctx, c.name, settings, app.Unique(c.unset)); err != nil {
@@ -178,7 +185,7 @@ func (c *change) alter(ctx context.Context) error {
 			c.warnOfUnknownGroups(ctx, client, settings)
 		}
 		if c.partitions > has {
-			if err = client.AddPartitions(ctx, c.name, int32(c.partitions)); err != nil && len(settings)+len(c.unset) > 0 {
+			if err = c.addPartitions(ctx, client); err != nil && len(settings)+len(c.unset) > 0 {
 				return fmt.Errorf("the settings are changed, but no partition was added: %w", err)
 			} else if err != nil {
 				return err
@@ -197,6 +204,38 @@ func (c *change) alter(ctx context.Context) error {
 	default:
 		return out.Linef("%s", strings.TrimSuffix(fmt.Sprintf("altered topic %s: %s, %s", c.name, app.Plural(int64(t.partitions), "partition", "partitions"), settingsText(t.values(true))), ", "))
 	}
+}
+
+const policyKey = "cleanup.policy"
+
+// checkUncompacted refuses to add partitions to a topic that is compacted, or will be with the new settings.
+func (c *change) checkUncompacted(ctx context.Context, client *kafka.Client, settings map[string]string) error {
+	if c.Forces(logdir.Target{Dir: layout.Dir{Topic: c.name}}) {
+		return nil
+	}
+	try := "--force " + c.name + ", if you are sure"
+	policy, given := settings[policyKey]
+	if !given {
+		all, err := client.Settings(ctx, c.name)
+		i := slices.IndexFunc(all[c.name], func(s kafka.Setting) bool { return s.Name == policyKey })
+		if i < 0 {
+			return c.Refuse(c.app, fmt.Sprintf("cannot tell whether %s is compacted: %v", c.name, cmp.Or(err, errors.New("the broker does not show its "+policyKey))), try)
+		}
+		policy = all[c.name][i].Value
+	}
+	if !strings.Contains(strings.ToLower(policy), "compact") {
+		return nil
+	}
+	return c.Refuse(c.app, c.name+" is compacted: with more partitions most keys move to another one, and their old values can then be neither replaced nor deleted", try)
+}
+
+func (c *change) addPartitions(ctx context.Context, client *kafka.Client) error {
+	if slices.Contains(c.unset, policyKey) { // only now does the topic show the default
+		if err := c.checkUncompacted(ctx, client, nil); err != nil {
+			return err
+		}
+	}
+	return client.AddPartitions(ctx, c.name, int32(c.partitions))
 }
 
 // warnOfUnknown warns of a misspelled --unset, which a broker accepts.

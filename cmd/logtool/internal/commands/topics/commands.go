@@ -36,7 +36,11 @@ topic stay in the directory until the server runs again.`,
 	for _, command := range []func(*app.App) *cobra.Command{newListCommand, newDescribeCommand, newCreateCommand, newAlterCommand, newDeleteCommand} {
 		sub := command(a)
 		sub.ValidArgsFunction = app.CompleteDirs
-		cmd.AddCommand(logdir.ReachesBrokers(sub, "force"))
+		if sub.Name() == "alter" { // its check of a compacted topic needs no files
+			cmd.AddCommand(logdir.ReachesBrokers(sub))
+		} else {
+			cmd.AddCommand(logdir.ReachesBrokers(sub, "force"))
+		}
 	}
 	return []*cobra.Command{cmd}
 }
