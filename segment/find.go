@@ -269,10 +269,12 @@ func confirmsTime(b record.Batch) bool {
 // the result of LargestTimestamp. A look-up by time calls it before it passes the segment. It reads the
 // batches after the last time index entry, unless an earlier call has succeeded. The segment must be acquired.
 func (s segmentHooks) CheckNewest(c *Scanner, start int64, b Bound) error {
-	if _, checked := s.Hooks().CheckedNewest(); checked {
+	newest, checked := s.Hooks().CheckedNewest()
+	if checked {
 		return nil
 	}
-	if last, ok := s.lastTimeEntry(); !ok || last.Offset != b.Upper-1 {
+	// An entry with another timestamp may belong to a batch that the file has lost.
+	if last, ok := s.lastTimeEntry(); !ok || last != (TimestampOffset{newest, b.Upper - 1}) {
 		trace := c.Trace
 		c.Trace = nil
 		err := s.SeekTime(c, math.MaxInt64, start, b)

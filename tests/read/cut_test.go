@@ -1,6 +1,7 @@
 package read_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -65,6 +67,23 @@ var cutReaders = map[string]func(t *testing.T, l *seglog.Log) ([]int64, error){
 		at, _, err := l.OffsetForTime(offset + 1)
 		return at.Offset, err
 	}),
+	"MaxTimestamp": eachOffset(func(_ *testing.T, l *seglog.Log, offset int64) (int64, error) {
+		r, _, err := l.RecordForTime(seglog.MaxTimestamp)
+		return offset + r.Offset - 29, err
+	}),
+	"a range": eachOffset(func(t *testing.T, l *seglog.Log, offset int64) (int64, error) {
+		return onlyOffset(l.Records(t.Context(), 0, between(offset+1, offset+2)))
+	}),
+	"a range backwards": eachOffset(func(t *testing.T, l *seglog.Log, offset int64) (int64, error) {
+		return onlyOffset(l.RecordsBackward(t.Context(), 0, between(offset+1, offset+2)))
+	}),
+	"the count of a range": eachOffset(func(t *testing.T, l *seglog.Log, offset int64) (int64, error) {
+		n, err := l.Count(t.Context(), 0, &seglog.IterOptions{Since: time.UnixMilli(offset + 1)})
+		return 30 - n, err
+	}),
+	"RecordsByKey": eachOffset(func(t *testing.T, l *seglog.Log, offset int64) (int64, error) {
+		return onlyOffset(l.RecordsByKey(t.Context(), fmt.Append(nil, offset), nil))
+	}),
 	"LatestByKey": eachOffset(func(t *testing.T, l *seglog.Log, offset int64) (int64, error) {
 		r, _, err := l.LatestByKey(t.Context(), fmt.Append(nil, offset))
 		return r.Offset, err
@@ -82,17 +101,28 @@ func offsetsUntilError(records iter.Seq2[seglog.Record, error]) (found []int64, 
 	return found, nil
 }
 
-// eachOffset makes a reader of a look-up. A wrong answer ends it without an error.
+func onlyOffset(records iter.Seq2[seglog.Record, error]) (int64, error) {
+	found, err := offsetsUntilError(records)
+	if len(found) != 1 {
+		return -1, err
+	}
+	return found[0], err
+}
+
+// eachOffset makes a reader of a look-up. A wrong answer ends it without an error, also after an earlier error.
 func eachOffset(find func(*testing.T, *seglog.Log, int64) (int64, error)) func(*testing.T, *seglog.Log) ([]int64, error) {
-	return func(t *testing.T, l *seglog.Log) (found []int64, _ error) {
+	return func(t *testing.T, l *seglog.Log) (found []int64, failed error) {
 		for offset := range int64(30) {
-			got, err := find(t, l, offset)
-			if err != nil || got != offset {
-				return found, err
+			switch got, err := find(t, l, offset); {
+			case err != nil:
+				failed = cmp.Or(failed, err)
+			case got != offset:
+				return found, nil
+			default:
+				found = append(found, got)
 			}
-			found = append(found, got)
 		}
-		return found, nil
+		return found, failed
 	}
 }
 
@@ -116,6 +146,55 @@ func TestNoReaderPassesTheLostEndOfASealedSegment(t *testing.T) {
 							}
 							overwrite(t, path, whole)
 							checkLostEnd(t, dir, when, fmt.Sprintf("byte %d of batch %d", into, batch), func() { overwrite(t, path, damaged) })
+						}
+					}
+				})
+			}
+		}
+	}
+}
+
+// The last segment is cut under a read-only log, which may have closed that file meanwhile.
+func TestNoReaderPassesTheLostEndOfTheLastSegment(t *testing.T) {
+	preludes := map[string]func(t *testing.T, l *seglog.Log){
+		"after the open": func(*testing.T, *seglog.Log) {},
+		"after gets": func(t *testing.T, l *seglog.Log) {
+			for _, offset := range []int64{25, 25, 0, 10, 0, 10, 0, 10} {
+				_, err := l.Get(offset)
+				require.NoError(t, err)
+			}
+		},
+		"after all reads": func(t *testing.T, l *seglog.Log) {
+			for name, read := range cutReaders {
+				found, err := read(t, l)
+				require.NoError(t, err)
+				require.Len(t, found, 30, name)
+			}
+			require.Len(t, offsetsIn(t, l.Records(t.Context(), 0, &seglog.IterOptions{To: 20})), 20)
+		},
+	}
+	for _, interval := range effort.Size([]int{4096}, []int{1, 4096}) {
+		for _, mostOpen := range []int{0, 2} {
+			for when, prelude := range preludes {
+				t.Run(fmt.Sprint(interval, "/", mostOpen, "/", when), func(t *testing.T) {
+					t.Parallel()
+					dir := writeThreeSegments(t, interval)
+					path := testkit.SegmentFile(dir, 20, ".log")
+					whole, err := os.ReadFile(path)
+					require.NoError(t, err)
+					for _, size := range effort.Size([]int{len(whole) / 2}, []int{0, len(whole) / 2, len(whole)/2 + 20, len(whole) / 10 * 9}) {
+						for name, read := range cutReaders {
+							overwrite(t, path, whole)
+							l := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true, MaxOpenSegments: mostOpen})
+							prelude(t, l)
+							overwrite(t, path, whole[:size])
+							for _, state := range []string{"at first", "after a refresh"} {
+								if found, err := read(t, l); !errors.Is(err, seglog.ErrCorrupt) && !slices.Equal(found, testkit.Span(0, 29)) {
+									t.Errorf("%d bytes, %s: %s has %d of 30 records, and the error %v", size, state, name, len(found), err)
+								}
+								require.NoError(t, l.Refresh())
+							}
+							testkit.CloseLog(t, l)
 						}
 					}
 				})
