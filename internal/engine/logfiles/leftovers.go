@@ -94,6 +94,10 @@ func (d *Dir) Open(s Segments) []*segment.Segment {
 	all, o := make([]*segment.Segment, len(s.Bases)), d.SegmentOptions()
 	for i, base := range s.Bases {
 		o.Suffix = s.Suffix[base]
+		if d.readOnly && o.AbortedSum != nil { // a segment outlives the refresh that has listed it, and must not keep d in memory
+			entries, crc := d.AbortedSum(base)
+			o.AbortedSum = func(int64) (int64, uint32) { return entries, crc }
+		}
 		all[i] = segment.Open(d.Path, base, o)
 		if log := s.Logs[base]; log != nil {
 			// If a gap follows the segment, do not pass the next base offset, because trimming the
