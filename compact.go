@@ -272,7 +272,7 @@ func (l rewritten) RollAnchor() int64 {
 }
 
 func (l rewritten) Stored(ctx context.Context, from, to int64) iter.Seq2[record.Batch, error] {
-	return l.Batches(ctx, from, &IterOptions{To: Before(to), Isolation: ReadLogEnd})
+	return l.Hooks().UncheckedBatches(ctx, from, &IterOptions{To: Before(to), Isolation: ReadLogEnd})
 }
 
 func (l rewritten) Retrying(read func() error) error {

@@ -554,7 +554,7 @@ func (e *erasing) eachBatch(from, to int64, isolation Isolation, visit func(reco
 	if from >= to {
 		return nil
 	}
-	for b, err := range e.Batches(e.ctx, from, &IterOptions{To: Before(to), Isolation: isolation}) {
+	for b, err := range e.Hooks().UncheckedBatches(e.ctx, from, &IterOptions{To: Before(to), Isolation: isolation}) {
 		if errors.Is(err, ErrOffsetOutOfRange) && e.logStart() > from {
 			return e.eachBatch(from, to, isolation, visit)
 		}

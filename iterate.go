@@ -55,6 +55,13 @@ func (o *IterOptions) forReader() reading.IterOptions {
 	}
 }
 
+// checked is forReader for a caller that may keep the records.
+func (o *IterOptions) checked() reading.IterOptions {
+	opts := o.forReader()
+	opts.CheckTombstones = true
+	return opts
+}
+
 func (o *IterOptions) timeRange() reading.TimeRange {
 	if o.Since.IsZero() && o.Until.IsZero() {
 		return reading.TimeRange{}
@@ -81,12 +88,14 @@ func (o *IterOptions) timeRange() reading.TimeRange {
 //     yet. Starting exactly at the log end is valid.
 //   - *CorruptionError: a batch is damaged.
 //   - ErrTruncated: records that you have read were truncated away.
+//   - ErrTombstoneExpired: compaction has removed a tombstone ahead of the iteration, which may have deleted a record
+//     that it has yielded. If you keep the records, discard them and read again. Otherwise go on after the last one.
 //   - ErrRemoteUnavailable: the store has not delivered offloaded records. Try again from that offset.
 //   - ErrClosed, or the error of ctx.
 //
 // An iteration holds no lock between steps, so the loop body may take as long as it needs.
 func (l *Log) Records(ctx context.Context, from int64, opts *IterOptions) iter.Seq2[Record, error] {
-	return func(yield func(Record, error) bool) { l.reader.Records(ctx, from, opts.forReader(), yield) }
+	return func(yield func(Record, error) bool) { l.reader.Records(ctx, from, opts.checked(), yield) }
 }
 
 // RecordsBackward yields the last ten records if you pass FromStart and nil, and break after ten.
@@ -111,6 +120,17 @@ func (l *Log) RecordsBackward(ctx context.Context, from int64, opts *IterOptions
 // divides is held back. In all other respects Batches is like Records. If Pack merges a batch that you
 // have already read with later batches, you get a batch that contains only the later records.
 func (l *Log) Batches(ctx context.Context, from int64, opts *IterOptions) iter.Seq2[record.Batch, error] {
+	return func(yield func(record.Batch, error) bool) { l.reader.Batches(ctx, from, opts.checked(), yield) }
+}
+
+// UncheckedRecords is Records without ErrTombstoneExpired, for a caller that needs no tombstones or checks its position
+// itself.
+func (l logHooks) UncheckedRecords(ctx context.Context, from int64, opts *IterOptions) iter.Seq2[Record, error] {
+	return func(yield func(Record, error) bool) { l.reader.Records(ctx, from, opts.forReader(), yield) }
+}
+
+// UncheckedBatches is the same for Batches.
+func (l logHooks) UncheckedBatches(ctx context.Context, from int64, opts *IterOptions) iter.Seq2[record.Batch, error] {
 	return func(yield func(record.Batch, error) bool) { l.reader.Batches(ctx, from, opts.forReader(), yield) }
 }
 
@@ -155,7 +175,7 @@ type Cursor struct {
 }
 
 // Cursor returns a cursor that has no position yet: its first Next is First, and its first Prev is Last.
-func (l *Log) Cursor(opts *IterOptions) *Cursor { return &Cursor{c: l.reader.Cursor(opts.forReader())} }
+func (l *Log) Cursor(opts *IterOptions) *Cursor { return &Cursor{c: l.reader.Cursor(opts.checked())} }
 
 // Seek moves to the first record at or above offset, which may be FromStart or the log end. If there is none, the next
 // step begins at offset.

@@ -67,7 +67,7 @@ func (l *Log) OffsetAtOrAfter(t time.Time) (at TimestampOffset, found bool, err 
 	if timestamp >= 0 {
 		return l.OffsetForTime(timestamp)
 	}
-	for r, err := range l.Records(context.Background(), FromStart, &IterOptions{Isolation: ReadLogEnd}) {
+	for r, err := range l.Hooks().UncheckedRecords(context.Background(), FromStart, &IterOptions{Isolation: ReadLogEnd}) {
 		if err != nil {
 			return at, false, fmt.Errorf("offset for time %d: %w", timestamp, err)
 		}
@@ -141,7 +141,8 @@ type KeyOptions struct {
 // RecordsByKey yields the committed records that have the given key, oldest first,
 // tombstones included. It covers what the log held when the iteration began, except
 // what retention or compaction removes meanwhile. The caller owns the records. An error
-// ends the iteration.
+// ends the iteration. It is ErrTombstoneExpired if the last record was a value, and a tombstone for it may have expired
+// meanwhile.
 //
 // If the key has a record in an open transaction, the range ends before that record, so a later call can go on
 // without missing it. Transactions on other keys hide nothing.
@@ -154,7 +155,7 @@ func (l *Log) RecordsByKey(ctx context.Context, key []byte, opts *KeyOptions) it
 	}
 	return func(yield func(Record, error) bool) {
 		stable, err := l.LastStableOffset()
-		watermark := l.HighWatermark()
+		began, watermark := l.view.Load(), l.HighWatermark()
 		q := keyindex.Query{Key: key, From: opts.From, To: min(watermark, bound.End(opts.To)), NewestFirst: opts.NewestFirst}
 		if q.To < 0 {
 			err = &OptionError{Field: "To", Value: fmt.Sprint(opts.To), Want: "0 or above"}
@@ -168,10 +169,22 @@ func (l *Log) RecordsByKey(ctx context.Context, key []byte, opts *KeyOptions) it
 				return !open
 			})
 		}
+		value := NoOffset // the last record, if the caller may take it for the key's value
 		if err == nil {
 			err = l.reader.SearchCommitted(ctx, l.usedKeyIndex(), q, stable, watermark, func(r Record, open bool) bool {
-				return !open && yield(r, nil)
+				if open {
+					q.To = r.Offset
+					return false
+				}
+				more := yield(r, nil)
+				if value = NoOffset; more && r.Value != nil && !q.NewestFirst {
+					value = r.Offset
+				}
+				return more
 			})
+		}
+		if err == nil && value != NoOffset {
+			err = l.reader.CheckLastOfKey(ctx, began, value, q.To)
 		}
 		if err != nil {
 			yield(Record{}, fmt.Errorf("records by key: %w", err))
@@ -254,7 +267,7 @@ func (x *indexedLog) Look() keyindex.View {
 func (x *indexedLog) Unchanged() bool { return x.log.view.Load() == x.seen }
 
 func (x *indexedLog) Records(ctx context.Context, from, to int64) iter.Seq2[Record, error] {
-	return x.log.Records(ctx, from, &IterOptions{To: Before(to), Isolation: ReadLogEnd})
+	return x.log.Hooks().UncheckedRecords(ctx, from, &IterOptions{To: Before(to), Isolation: ReadLogEnd})
 }
 
 func (x *indexedLog) BatchID(offset int64) (keyindex.BatchID, error) {

@@ -593,12 +593,30 @@ func (r readLog) Acquire(s *segment.Segment, mayWait bool) error {
 	if !mayWait {
 		return r.l.acquireHere(s)
 	}
-	if r.l.opts.ReadOnly {
-		if err := r.l.noticeErasure(); err != nil {
-			return err
-		}
+	if !r.l.opts.ReadOnly {
+		return r.l.acquire(s)
 	}
-	return r.l.acquire(s)
+	if err := r.l.noticeErasure(); err != nil {
+		return err
+	}
+	if err := r.l.acquire(s); err != nil {
+		return err
+	}
+	if !s.Hooks().ConfirmRewrite(r.l.showsExpired) {
+		s.Release()
+		return errExpired
+	}
+	return nil
+}
+
+// errExpired makes a read refresh the log, and try again.
+var errExpired = fmt.Errorf("another process has removed tombstones: %w", fs.ErrNotExist)
+
+// showsExpired reports whether the view of a read-only log has the last expiry of a tombstone. Until it has, no reader may
+// use a file that compaction has written, beside older files with the values that the tombstone deleted.
+func (l *Log) showsExpired() bool {
+	st, ok := l.files.StoredState()
+	return !ok || st.Expired <= l.view.Load().Expired
 }
 
 func (r readLog) Retry(a reading.Attempt, err error) (reading.Attempt, error) {

@@ -168,6 +168,8 @@ func (p *partition) membershipRecords(ctx context.Context, ids []string) (map[st
 	for r, err := range p.log.Load().Records(ctx, seglog.FromStart, opts) {
 		if errors.Is(err, seglog.ErrCorrupt) { // loading has counted it
 			continue
+		} else if errors.Is(err, seglog.ErrTombstoneExpired) {
+			return p.membershipRecords(ctx, ids)
 		} else if err != nil {
 			return nil, err
 		}

@@ -99,6 +99,20 @@ func (id *identity) lostIn(now fs.FileInfo) bool {
 // file's inode for the next new file.
 func Rewritten(log fs.FileInfo) bool { return log.ModTime().Nanosecond()%int(time.Millisecond) == 0 }
 
+// ConfirmRewrite asks `known` whether the log knows of the rewrite that may have produced the file of a read-only
+// segment, which may be newer than the log's listing. After the answer true, and for other files, it returns true without
+// asking. The segment must be acquired.
+func (s segmentHooks) ConfirmRewrite(known func() bool) bool {
+	if !s.unconfirmed.Load() {
+		return true
+	}
+	if !known() {
+		return false
+	}
+	s.unconfirmed.Store(false)
+	return true
+}
+
 // SameLog reports whether `was` and `now` describe the same log file, which may have been appended to
 // or truncated in between.
 func SameLog(was, now fs.FileInfo) bool {
@@ -176,6 +190,7 @@ func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
 		id.whole, id.size = now, s.size.Load()
 	}
 	id.opened = now
+	s.unconfirmed.Store(Rewritten(now))
 	return errors.Join(err, s.noteTailLocked(), s.Hooks().CheckName()) // CheckName ensures that the indexes belong to this file
 }
 

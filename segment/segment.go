@@ -121,8 +121,9 @@ type Segment struct {
 		watched bool // see WatchNewest
 	}
 
-	listed   fs.FileInfo // the log file's state in a directory listing, or nil; see Listed
-	outdated atomic.Bool // the segment's path was found to refer to a different file
+	listed      fs.FileInfo // the log file's state in a directory listing, or nil; see Listed
+	outdated    atomic.Bool // the segment's path was found to refer to a different file
+	unconfirmed atomic.Bool // see ConfirmRewrite
 
 	source      Source                  // see OpenSource
 	absent      bool                    // see OpenAbsent

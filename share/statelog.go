@@ -53,6 +53,9 @@ func (l *loaded) replay(ctx context.Context, log *seglog.Log, n int32) error {
 			if err = l.apply(r.Key, r.Value, r.Timestamp); err != nil {
 				err = fmt.Errorf("offset %d: %w", r.Offset, err)
 			}
+		} else if errors.Is(err, seglog.ErrTombstoneExpired) {
+			*l = loaded{states: map[key]*stored{}}
+			return l.replay(ctx, log, n)
 		} else if !errors.Is(err, seglog.ErrCorrupt) {
 			return err
 		}

@@ -83,7 +83,7 @@ type outcome struct {
 func (c *Coordinator) readHistory(logs map[string]bool) (history, error) {
 	h := history{map[part]outcome{}, map[offsetslog.Producer]bool{}, map[int64]bool{}}
 	for log := range c.state.ends() {
-		for r, err := range log.Records(context.Background(), log.Offsets().Start, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
+		for r, err := range log.Hooks().UncheckedRecords(context.Background(), log.Offsets().Start, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
 			if err != nil {
 				return h, err
 			}

@@ -105,7 +105,10 @@ func (s *stateLog) load(n int32) (map[string]Metadata, error) {
 // replay applies the records of a log to ids.
 func replay(ctx context.Context, log *seglog.Log, from int64, ids map[string]Metadata) error {
 	for r, err := range log.Records(ctx, from, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
-		if err != nil {
+		if errors.Is(err, seglog.ErrTombstoneExpired) {
+			clear(ids)
+			return replay(ctx, log, from, ids)
+		} else if err != nil {
 			return err
 		}
 		id, known, err := parseKey(r.Key)

@@ -150,6 +150,7 @@ func (l Local) Bounds() (Bounds, error) {
 	return Bounds{Start: o.Start, Stable: max(o.Start, min(stable, o.Durable)), End: o.End, lowerings: lowered}, err
 }
 
+// Batches leaves expired tombstones to cursor.checkRevision.
 func (l Local) Batches(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Batch, error] {
 	if from >= to {
 		return func(func(record.Batch, error) bool) {}
@@ -159,11 +160,11 @@ func (l Local) Batches(ctx context.Context, from, to int64, committed bool) iter
 		opts.Isolation = seglog.ReadCommitted
 	}
 	if committed || l.times != nil {
-		return l.Log.Batches(ctx, from, opts)
+		return l.Log.Hooks().UncheckedBatches(ctx, from, opts)
 	}
 	return func(yield func(record.Batch, error) bool) {
 		next := from
-		for b, err := range l.Log.Batches(ctx, from, opts) {
+		for b, err := range l.Log.Hooks().UncheckedBatches(ctx, from, opts) {
 			if !yield(b, err) || err != nil {
 				return
 			}

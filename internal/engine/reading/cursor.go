@@ -40,9 +40,8 @@ type cursorState struct {
 
 	view *View // in which the position is valid; nil before the first seek
 	position
-	sought, harmless int64                    // the offset of the last seek, and View.Harmless at that time
-	reported         *segment.CorruptionError // the damage that was skipped last, if no record has followed it
-	last             direction                // of the last read
+	reported *segment.CorruptionError // the damage that was skipped last, if no record has followed it
+	last     direction                // of the last read
 
 	ahead   direction // in which the walk has read ahead
 	seek    seekKind  // with which the next walk begins
@@ -138,7 +137,7 @@ func (c *Cursor) SeekBefore(ctx context.Context, offset int64) bool {
 func (c *Cursor) place(offset int64) {
 	c.notePageEnd()
 	c.position = position{offset, offset, offset}
-	c.sought, c.harmless = offset, c.view.Harmless
+	c.walk.watch = tombstoneWatch{}
 	c.records, c.reported, c.ahead = nil, nil, nowhere
 }
 
@@ -159,7 +158,6 @@ func (c *Cursor) notePageEnd() {
 func (c *Cursor) adopt(v *View) {
 	if v != c.view {
 		c.view, c.ahead = v, nowhere
-		c.harmless = min(c.harmless, v.Harmless) // a truncation lowers it
 		c.walk.aborted.Forget()
 	}
 }
@@ -229,7 +227,7 @@ func (c *Cursor) step(ctx context.Context, d direction) bool {
 		c.seen = max(c.seen, c.high)
 		return false
 	}
-	c.index, c.reported = 0, nil
+	c.index, c.reported, c.walk.watch.yielded = 0, nil, true
 	if d == backward {
 		c.index = len(c.records) - 1
 	}
@@ -244,6 +242,9 @@ func (c *Cursor) move(d direction) error {
 		if err != nil {
 			return c.failed(err)
 		}
+		if c.ahead == nowhere {
+			c.walk.watch.readsIn(c.view)
+		}
 		if d == forward {
 			err = c.readForward()
 		} else {
@@ -254,15 +255,10 @@ func (c *Cursor) move(d direction) error {
 		}
 		v := c.log.View.Load()
 		overtaken := v.Start != c.view.Start && errors.Is(err, fault.ErrOffsetOutOfRange)
-		settled := v.Generation == c.view.Generation && !overtaken
-		missed := d == forward && before.seen > c.sought && v.Expired > max(before.seen, c.harmless)
-		if settled && !missed {
+		if v.Generation == c.view.Generation && !overtaken {
 			return err
 		}
 		c.position, c.reported, c.records = before, reported, nil
-		if settled {
-			return c.failed(fault.ErrTombstoneExpired)
-		}
 	}
 }
 
@@ -272,6 +268,7 @@ func (c *Cursor) begin(d direction, from int64) *walk {
 	w.progress = progress{
 		log: c.log, ctx: &c.ctx, opts: c.opts, from: from, generation: c.view.Generation, phase: seeking, backward: d == backward,
 	}
+	w.watch.from = c.seen
 	w.scan.FastPaths().EndRetain()
 	if c.ahead != d {
 		c.startAhead(d)

@@ -16,6 +16,8 @@ type IterOptions struct {
 	To                           int64
 	Time                         TimeRange
 	Follow, SkipDamaged, Control bool
+	// CheckTombstones is for a reader that keeps what it gets. See tombstones.go.
+	CheckTombstones bool
 }
 
 // Records is the iteration of seglog.Log.Records.
@@ -48,6 +50,7 @@ func (l *Reader) Batches(ctx context.Context, from int64, opts IterOptions, yiel
 			// Pack has merged b with batches that were already yielded.
 			b, err = compaction.Slice(b, w.from, b.NextOffset())
 		}
+		w.watch.yielded = w.watch.yielded || !w.batch.IsControl() && w.batch.Count() > 0
 		if !yield(b, err) || err != nil {
 			w.from = w.batch.NextOffset()
 			return
@@ -75,7 +78,11 @@ func (w *walk) yieldSingles(it *record.Iterator, yield func(record.Record, error
 		}
 		w.scan.PassSingle(r.Offset, size)
 		singles, w.from = singles[size:], r.Offset+1
-		if !w.outside(r.Timestamp) && !yield(*r, nil) {
+		if w.outside(r.Timestamp) {
+			continue
+		}
+		w.watch.yielded = true
+		if !yield(*r, nil) {
 			return false
 		}
 	}
@@ -133,7 +140,11 @@ func (w *walk) yieldRecords(it *record.Iterator, yield func(record.Record, error
 		// Advance before the yield, so that this work hides the CPU stall before r can be copied
 		// again.
 		ok = it.Next()
-		if !w.outside(r.Timestamp) && !yield(r, nil) {
+		if w.outside(r.Timestamp) {
+			continue
+		}
+		w.watch.yielded = true
+		if !yield(r, nil) {
 			w.from = next
 			return false
 		}

@@ -1,24 +1,25 @@
 // Package reading reads a log: gets, iterations, raw reads, and look-ups by time and by key. It takes no lock of the
 // log, and changes nothing. Package seglog has the public methods and their contracts.
 //
-//	get.go       a get; start reading at lookUp
-//	seek.go      the search for the batch of an offset, across segments and damage
-//	time*.go     look-ups by time; start reading at lookUpTime. time_range.go and time_bounds.go have ranges.
-//	key.go       look-ups by key
-//	read.go      raw batches, for fetches
-//	walk.go      the steps from batch to batch, which all iterations share
-//	iterate.go   iterations forwards
-//	pages.go     when the start of an iteration is a look-up
-//	cursor.go    a cursor, its position, and its steps forwards
-//	backward.go  its steps backwards, and iterations backwards
-//	piece.go     the records that a cursor has decoded
-//	count*.go    counts of records
-//	erased.go    what a step does after an erasure
-//	aborted.go   aborted transactions
-//	outcome.go   whether the record of a look-up is committed
-//	remote.go    offloaded segments
-//	trace.go     the steps of a look-up, for logtool
-//	view.go      the segments and offsets that a reader sees
+//	get.go         a get; start reading at lookUp
+//	seek.go        the search for the batch of an offset, across segments and damage
+//	time*.go       look-ups by time; start reading at lookUpTime. time_range.go and time_bounds.go have ranges.
+//	key.go         look-ups by key
+//	read.go        raw batches, for fetches
+//	walk.go        the steps from batch to batch, which all iterations share
+//	iterate.go     iterations forwards
+//	pages.go       when the start of an iteration is a look-up
+//	cursor.go      a cursor, its position, and its steps forwards
+//	backward.go    its steps backwards, and iterations backwards
+//	piece.go       the records that a cursor has decoded
+//	count*.go      counts of records
+//	erased.go      what a step does after an erasure
+//	tombstones.go  whether a reader lacks a tombstone that has expired
+//	aborted.go     aborted transactions
+//	outcome.go     whether the record of a look-up is committed
+//	remote.go      offloaded segments
+//	trace.go       the steps of a look-up, for logtool
+//	view.go        the segments and offsets that a reader sees
 //
 // # The cursor
 //

@@ -25,6 +25,7 @@ type walk struct {
 	progress
 	scan    segment.Scanner
 	aborted replay.Aborted
+	watch   tombstoneWatch // a cursor keeps it from one seek to the next
 }
 
 // progress is the state of a walk, without its buffers.
@@ -69,6 +70,7 @@ const (
 func (l *Reader) walk(ctx context.Context, from int64, opts IterOptions) *walk {
 	w := walks.Get().(*walk)
 	w.progress = progress{log: l, ctx: ctx, opts: opts, from: from}
+	w.watch = tombstoneWatch{}
 	w.aborted.Forget()
 	return w
 }
@@ -167,7 +169,11 @@ func (w *walk) step() (more bool, err error) {
 		if w.ctx.Err() != nil {
 			return false, waiting.Err(w.ctx)
 		}
+		w.watch.from = max(w.watch.from, w.from)
 		if w.opts.Time.Limited && w.from >= w.matchesTo && !w.skipUnmatched() {
+			if err := w.checkTombstones(nil); err != nil {
+				return false, fmt.Errorf("records: %w", err)
+			}
 			continue
 		}
 		switch err := w.loadOrWait(waited); {
@@ -180,7 +186,7 @@ func (w *walk) step() (more bool, err error) {
 			return false, nil
 		case w.atStart && errors.Is(err, fault.ErrOffsetOutOfRange):
 			w.from, w.phase = w.log.OrStart(FromStart), seeking
-		case !errors.Is(err, io.EOF) && !errors.Is(err, errNotVisible):
+		case !isEnd(err):
 			return false, fmt.Errorf("records: %w", w.log.Log.Damaged(err))
 		case !w.opts.Follow, w.from >= w.to: // the log may end in a gap
 			return false, nil
@@ -218,7 +224,7 @@ func (w *walk) loadOrWait(waited bool) error {
 	changed := w.log.Changes.Subscribe()
 	defer w.log.Changes.Unsubscribe()
 	err := w.load()
-	if w.from < w.to && w.log.Log.Closed() == nil && (errors.Is(err, io.EOF) || errors.Is(err, errNotVisible)) {
+	if w.from < w.to && w.log.Log.Closed() == nil && isEnd(err) {
 		select {
 		case <-changed:
 		case <-w.ctx.Done():
@@ -263,6 +269,11 @@ func (w *walk) load() error {
 	if w.phase == positioned && (w.loadHeld() || w.loadNextSegment()) {
 		return nil
 	}
+	return w.checkTombstones(w.loadFromFile())
+}
+
+// loadFromFile is load without its fast paths.
+func (w *walk) loadFromFile() error {
 	a := Attempt{Set: w.boundIn, Generation: w.generation}
 	for {
 		var err error
@@ -313,6 +324,9 @@ var (
 	// errNotVisible means that there are more records, but they are past this reader's limit.
 	errNotVisible = errors.New("records are not visible to this reader yet")
 )
+
+// isEnd reports whether the error of a load says that the walk has read all that it may.
+func isEnd(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, errNotVisible) }
 
 // loadHere continues in the segment of the previous batch.
 func (w *walk) loadHere() error {
@@ -395,7 +409,11 @@ func (w *walk) loadBySeek() error {
 	if err := w.log.overtaken(w.from); err != nil {
 		return err
 	}
-	w.swaps = w.log.View.Load().Swaps
+	v := w.log.View.Load()
+	w.swaps = v.Swaps
+	if !w.backward { // a step backwards may return what an earlier seek has found
+		w.watch.readsIn(v)
+	}
 	if err := w.log.seekBy(w.segmentSeek(), &w.scan, w.from, w.access()); err != nil {
 		return err
 	}
