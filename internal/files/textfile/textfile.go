@@ -6,11 +6,12 @@ package textfile
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"io"
+	"unicode/utf16"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
 	"github.com/seglog/seglog/internal/vfs"
@@ -42,8 +43,7 @@ func (e *Error) Error() string {
 
 // NewReader returns the text of r in UTF-8. A read returns the text before a bad byte, and then an *Error.
 func NewReader(r io.Reader, other OtherBytes) io.Reader {
-	in := &source{Reader: r}
-	return transform.NewReader(in, transform.Chain(unicode.BOMOverride(transform.Nop), &checker{in: in, other: other, last: '\n', line: 1}))
+	return transform.NewReader(r, &decoder{other: other, last: '\n', line: 1})
 }
 
 // Decode is NewReader for a file that is in memory.
@@ -72,23 +72,12 @@ func IsUTF16(data []byte) bool {
 	return bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff"))
 }
 
-// source remembers the first two bytes of a file.
-type source struct {
-	io.Reader
-	head []byte
-}
-
-func (s *source) Read(p []byte) (int, error) {
-	n, err := s.Reader.Read(p)
-	s.head = append(s.head, p[:min(n, 2-len(s.head))]...)
-	return n, err
-}
-
-// checker follows the library's decoder, which knows no lines, and replaces invalid UTF-16 without an error.
-type checker struct {
+// decoder decodes UTF-16 itself, because the decoder of x/text turns invalid UTF-16 into U+FFFD, which valid text may have too.
+type decoder struct {
 	transform.NopResetter
-	in    *source
 	other OtherBytes
+	begun bool
+	order binary.ByteOrder // nil unless the text is in UTF-16
 	last  rune
 	line  int
 }
@@ -103,32 +92,77 @@ func printablePrefix(b []byte) []byte {
 	return b
 }
 
-func (c *checker) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
+func (d *decoder) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
+	if !d.begun && len(src) < 2 && !atEOF {
+		return 0, 0, transform.ErrShortSrc
+	}
+	if !d.begun && IsUTF16(src) {
+		d.order = binary.BigEndian
+		if src[0] == 0xff {
+			d.order = binary.LittleEndian
+		}
+	}
+	d.begun = true
+	var buf [utf8.UTFMax]byte
 	for read < len(src) {
-		if n := copy(dst[written:], printablePrefix(src[read:])); n > 0 {
-			written, read, c.last = written+n, read+n, rune(src[read+n-1])
-			continue
+		if d.order == nil {
+			if n := copy(dst[written:], printablePrefix(src[read:])); n > 0 {
+				written, read, d.last = written+n, read+n, rune(src[read+n-1])
+				continue
+			}
 		}
-		r, size := utf8.DecodeRune(src[read:])
+		r, size, err := d.next(src[read:], atEOF)
+		if err != nil {
+			return written, read, err
+		}
+		text := src[read : read+size]
+		if d.order != nil {
+			text = utf8.AppendRune(buf[:0], r)
+		}
 		switch {
-		case r == utf8.RuneError && !atEOF && !utf8.FullRune(src[read:]):
-			return written, read, transform.ErrShortSrc
-		case r == utf8.RuneError && IsUTF16(c.in.head):
-			return written, read, &Error{c.line, "the UTF-16 is cut off or invalid"}
-		case r == utf8.RuneError && size == 1 && c.other == Refuse:
-			return written, read, &Error{c.line, fmt.Sprintf("the byte %#x is not UTF-8", src[read])}
-		case r == 0 && c.other == Refuse:
-			return written, read, &Error{c.line, "it has a zero byte, so this is not text, or UTF-16 without a byte order mark"}
-		case written+size > len(dst):
+		case r == 0 && d.other == Refuse:
+			return written, read, &Error{d.line, "it has a zero byte, so this is not text, or UTF-16 without a byte order mark"}
+		case written+len(text) > len(dst):
 			return written, read, transform.ErrShortDst
-		case r != Mark || c.last != '\n':
-			written += copy(dst[written:], src[read:read+size])
+		case r == '\r', r == '\n' && d.last != '\r':
+			d.line++
 		}
-		if r == '\r' || r == '\n' && c.last != '\r' {
-			c.line++
-		}
-		c.last = r
 		read += size
+		if r != Mark || d.last != '\n' {
+			written += copy(dst[written:], text)
+			d.last = r
+		}
 	}
 	return written, read, nil
+}
+
+// next returns the character at the start of src, and the number of its bytes.
+func (d *decoder) next(src []byte, atEOF bool) (r rune, size int, err error) {
+	if d.order != nil {
+		return d.nextUTF16(src, atEOF)
+	}
+	r, size = utf8.DecodeRune(src)
+	switch {
+	case r != utf8.RuneError || size > 1:
+	case !atEOF && !utf8.FullRune(src):
+		err = transform.ErrShortSrc
+	case d.other == Refuse:
+		err = &Error{d.line, fmt.Sprintf("the byte %#x is not UTF-8", src[0])}
+	}
+	return r, size, err
+}
+
+func (d *decoder) nextUTF16(src []byte, atEOF bool) (r rune, size int, err error) {
+	unit := func(i int) rune { return rune(d.order.Uint16(src[2*i:])) }
+	switch {
+	case len(src) >= 2 && !utf16.IsSurrogate(unit(0)):
+		return unit(0), 2, nil
+	case len(src) < 4 && !atEOF:
+		return 0, 0, transform.ErrShortSrc
+	case len(src) >= 4:
+		if r := utf16.DecodeRune(unit(0), unit(1)); r != utf8.RuneError {
+			return r, 4, nil
+		}
+	}
+	return 0, 0, &Error{d.line, "the UTF-16 is cut off or invalid"}
 }

@@ -29,7 +29,7 @@ func decode(t *testing.T, data string, other OtherBytes) (string, error) {
 }
 
 func TestEachEncodingGivesTheSameText(t *testing.T) {
-	for _, text := range []string{"", "a", "Jürgen\r\n😀 €\ufeff\n", strings.Repeat("€😀a\n", 3000)} {
+	for _, text := range []string{"", "a", "\ufffd", "J\ufffdrgen\n\ufffd😀", "Jürgen\r\n😀 €\ufeff\n", strings.Repeat("€😀a\n", 3000)} {
 		for _, data := range []string{text, "\ufeff" + text, inUTF16("\ufeff"+text, binary.LittleEndian), inUTF16("\ufeff"+text, binary.BigEndian)} {
 			for _, other := range []OtherBytes{Refuse, Keep} {
 				got, err := decode(t, data, other)
