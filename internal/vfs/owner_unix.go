@@ -13,8 +13,9 @@ import (
 	"syscall"
 )
 
-// This file has the rule for the permissions and the owner of every new file and directory. It is no more open than
-// its directory and its models (see modelsOf), and the users who reach those can reach it too.
+// This file has the rule for the permissions and the owner of every new file and directory. It gets the permissions
+// of its models (see modelsOf), as far as its directory and its caller allow. A new log, and a file without models,
+// follow the umask.
 
 // hasPermissions is true if the mode of a file says who may use it.
 const hasPermissions = true
@@ -56,7 +57,7 @@ func mkdirAll(name string, perm fs.FileMode) error {
 	if os.Mkdir(name, in.perm) != nil {
 		return os.MkdirAll(name, in.perm) // another process may have created it meanwhile
 	}
-	if !in.chown && !in.share {
+	if !in.chown && in.granted == 0 {
 		return nil
 	}
 	dir, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_DIRECTORY, 0)
@@ -70,12 +71,13 @@ func mkdirAll(name string, perm fs.FileMode) error {
 // inheritance is what a new file or directory gets from its surroundings.
 type inheritance struct {
 	perm     fs.FileMode // the umask applies too
+	granted  fs.FileMode // it gets these permissions whatever the umask is
 	uid, gid int
 	chown    bool // this process would give it another owner or group
-	share    bool // the group gets the permissions of the owner
 }
 
 func inherit(name string, perm fs.FileMode) inheritance {
+	perm |= perm & 0o044 >> 1 // the caller says who may read; see FS.OpenFile
 	dir, err := os.Stat(filepath.Dir(name))
 	if err != nil || dir.Mode()&fs.ModeSticky != 0 { // a shared directory, like /tmp
 		return inheritance{perm: perm}
@@ -83,7 +85,8 @@ func inherit(name string, perm fs.FileMode) inheritance {
 	in, self := inheritance{perm: perm}, os.Geteuid()
 	in.uid, in.gid, _ = Owner(dir)
 	dirGroup, groupWrites := in.gid, dir.Mode()&0o020 != 0 && self == 0 && in.uid == 0
-	if models := modelsOf(name); len(models) > 0 {
+	models, newLog := modelsOf(name)
+	if len(models) > 0 {
 		shared := fs.ModePerm
 		for _, m := range models {
 			shared &= m.Mode()
@@ -106,10 +109,18 @@ func inherit(name string, perm fs.FileMode) inheritance {
 		groupWrites = false
 	}
 	in.perm &= allowedIn(dir, in.uid, in.gid)
+	if len(models) > 0 && !newLog {
+		in.granted = in.perm
+	}
 	// A container's volume is typically owned by root, and the broker reaches even its secrets through its group.
-	in.share = groupWrites && (in.perm&0o070 != 0 || in.uid == 0)
+	// Root's own group may write only because of the umask, unless the setgid bit names it.
+	volume := in.uid == 0 && (in.gid != os.Getegid() || dir.Mode()&fs.ModeSetgid != 0)
+	share := groupWrites && (in.perm&0o070 != 0 || volume)
+	if share {
+		in.granted |= in.perm & 0o700 >> 3
+	}
 	in.chown = in.uid != self
-	if self == 0 || in.share || favorsGroup(in.perm) {
+	if self == 0 || share || favorsGroup(in.perm) {
 		in.chown = in.chown || in.gid != os.Getegid() || in.gid != dirGroup
 	}
 	return in
@@ -131,11 +142,11 @@ func (in inheritance) apply(f *os.File) {
 	if in.chown && f.Chown(in.uid, in.gid) != nil {
 		_ = f.Chown(-1, in.gid)
 	}
-	if !in.share {
+	if in.granted == 0 {
 		return
 	}
-	if own, err := f.Stat(); err == nil {
-		_ = f.Chmod(own.Mode() | in.perm&0o700>>3)
+	if own, err := f.Stat(); err == nil && in.granted&^own.Mode() != 0 {
+		_ = f.Chmod(own.Mode() | in.granted)
 	}
 }
 
@@ -144,8 +155,10 @@ const listedNames = 128
 
 // modelsOf returns the files that show how open a new file may be: the one that it will replace, and a sibling that is
 // typical of the directory. That is a checkpoint in a log directory, and a segment in a log. Other siblings do not
-// count, because a secret such as the users file says nothing about the rest.
-func modelsOf(name string) (models []fs.FileInfo) {
+// count, because a secret such as the users file says nothing about the rest. The first files in a subdirectory
+// of a log directory have that directory's checkpoint as their model. newLog is true for a partition and its first files.
+func modelsOf(name string) (models []fs.FileInfo, newLog bool) {
+	const checkpoint = "recovery-point-offset-checkpoint"
 	dir, base := filepath.Split(name)
 	add := func(sibling string) bool {
 		info, err := os.Lstat(dir + sibling)
@@ -161,12 +174,21 @@ func modelsOf(name string) (models []fs.FileInfo) {
 	stem, _, _ := strings.Cut(base, ".")
 	switch {
 	case isSegment(stem+".log") && add(stem+".log"):
-	case add("recovery-point-offset-checkpoint"):
+	case add(checkpoint):
+		newLog = isPartition(base)
 	case add(newestSegment(dir)):
-	default:
-		add(".lock") // the first file of a new log or log directory
+	case add(".lock"): // the first file of a new log or log directory
+		newLog = isPartition(base)
+	case len(models) == 0 && add("../"+checkpoint):
+		newLog = isPartition(filepath.Base(dir))
 	}
-	return models
+	return models, newLog
+}
+
+// isPartition reports whether a name ends with a dash and a number.
+func isPartition(name string) bool {
+	topic := strings.TrimRight(name, "0123456789")
+	return topic != name && strings.HasSuffix(topic, "-")
 }
 
 func isSegment(name string) bool {

@@ -107,3 +107,48 @@ func TestAPrivateCopyIsForTheGroupOnlyInASharedDirectory(t *testing.T) {
 		require.Equal(t, want, infoOf(t, top, "sub", "new").Mode(), mode)
 	}
 }
+
+func TestANewLogFollowsTheUmaskAndANewFileItsSiblings(t *testing.T) {
+	const shared = 0o770 | fs.ModeSetgid
+	for name, c := range map[string]struct {
+		umask    int
+		dir      fs.FileMode
+		siblings map[string]fs.FileMode
+		path     string
+		want     fs.FileMode
+	}{
+		"a new log of a group":         {0o007, shared, nil, "log/new", 0o660},
+		"a new private log":            {0o077, 0o755, nil, "log/new", 0o600},
+		"a new open log":               {0o002, 0o755, nil, "log/new", 0o664},
+		"beside an open segment":       {0o077, 0o755, map[string]fs.FileMode{aSegment: 0o644}, "new", 0o644},
+		"beside a group's segment":     {0o077, 0o750, map[string]fs.FileMode{aSegment: 0o640}, "new", 0o640},
+		"beside a read-only group":     {0o000, 0o755, map[string]fs.FileMode{aSegment: 0o644}, "new", 0o644},
+		"the journal":                  {0o077, 0o755, map[string]fs.FileMode{aCheckpoint: 0o644}, "journal/new", 0o644},
+		"a new partition":              {0o077, 0o755, map[string]fs.FileMode{aCheckpoint: 0o644}, "orders-0/new", 0o600},
+		"a new partition of the group": {0o022, shared, map[string]fs.FileMode{aCheckpoint: 0o660}, "orders-0/new", 0o660},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(surroundings(t, c.dir, c.siblings), c.path)
+			syscall.Umask(c.umask)
+			require.NoError(t, MakeDirectory(OS, filepath.Dir(path)))
+			require.NoError(t, MakeEmpty(OS, path))
+			require.Equal(t, c.want, infoOf(t, path).Mode())
+			require.Equal(t, c.want|c.want&0o444>>2, infoOf(t, filepath.Dir(path)).Mode().Perm())
+
+			secret, err := OS.OpenFile(path+".secret", os.O_WRONLY|os.O_CREATE, 0o600)
+			require.NoError(t, err)
+			require.NoError(t, secret.Close())
+			if c.dir != shared || os.Geteuid() != 0 { // root shares its secrets with the group of its volume
+				require.EqualValues(t, 0o600, infoOf(t, path+".secret").Mode())
+			}
+		})
+	}
+}
+
+func TestAnOpenUmaskDoesNotShareAPrivateCopy(t *testing.T) {
+	top := filepath.Join(surroundings(t, 0o755, nil), "parent", "copy")
+	syscall.Umask(0)
+	require.NoError(t, MakeDirectory(Private(OS, top), top))
+	require.NoError(t, MakeEmpty(Private(OS, top), filepath.Join(top, "new")))
+	require.EqualValues(t, 0o600, infoOf(t, top, "new").Mode())
+}

@@ -61,12 +61,14 @@ func (p privateFS) OpenFile(name string, flag int, perm fs.FileMode) (File, erro
 }
 
 func (p privateFS) MkdirAll(name string, perm fs.FileMode) error {
+	// The umask may make a new parent writable for the group, which does not mean that top is shared.
+	allowed := p.allowed(p.top)
 	if _, err := p.Stat(filepath.Dir(p.top)); errors.Is(err, fs.ErrNotExist) { // it may get other contents too
 		if err := p.FS.MkdirAll(filepath.Dir(p.top), perm); err != nil {
 			return err
 		}
 	}
-	return p.FS.MkdirAll(name, perm&p.allowed(p.top))
+	return p.FS.MkdirAll(name, perm&allowed)
 }
 
 func (p privateFS) allowed(path string) fs.FileMode {

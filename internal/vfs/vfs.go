@@ -17,6 +17,9 @@ import (
 type FS interface {
 	// OpenFile opens the named file with the flags of package os. O_APPEND is not supported, because a
 	// File has no cursor and WriteAt fails on a file opened with that flag.
+	//
+	// For a new file, perm says who may read it at most: 0o644 for ordinary data, and 0o600 for a secret. Within that
+	// limit, OS gives it the permissions of its siblings, or else those that the umask allows, also for writing.
 	OpenFile(name string, flag int, perm fs.FileMode) (File, error)
 
 	// Stat describes the named file, following symbolic links.
