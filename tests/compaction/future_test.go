@@ -64,3 +64,44 @@ func TestATimestampThatBlocksCompactionIsReported(t *testing.T) {
 		})
 	}
 }
+
+func TestAFirstRecordFromTheFuturePostponesNoCompaction(t *testing.T) {
+	const limit = 10 * time.Minute
+	for name, c := range map[string]struct {
+		opts            seglog.Options
+		sealed, restart bool
+	}{
+		"the maximum lag":             {opts: seglog.Options{MaxCompactionLag: limit, MinCleanableDirtyRatio: 1}},
+		"the maximum lag, sealed":     {opts: seglog.Options{MaxCompactionLag: limit, MinCleanableDirtyRatio: 1}, sealed: true},
+		"the maximum lag, restarting": {opts: seglog.Options{MaxCompactionLag: limit, MinCleanableDirtyRatio: 1}, restart: true},
+		"the segment's age":           {opts: seglog.Options{SegmentAge: limit}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				opts := seglog.DirOptions{FS: logtest.NewDisk(logtest.DiskOptions{}).FS(), ManualMaintenance: true, Log: c.opts}
+				opts.Log.CleanupPolicy, opts.Log.TimestampAfterMax = seglog.CleanupCompact, -1
+				d := testkit.OpenDir(t, "data", opts)
+				l := testkit.Create(t, d, "users", 0)
+				early := testkit.KV("b", "1")
+				early.Timestamp = time.Now().AddDate(1, 0, 0).UnixMilli()
+				testkit.AppendEach(t, l, early, testkit.KV("a", "1"), testkit.KV("a", "2"))
+				if c.sealed {
+					testkit.Roll(t, l)
+				}
+				for minute := range 12 {
+					testkit.Pass(time.Minute)
+					if c.restart {
+						require.NoError(t, d.Close())
+						d = testkit.OpenDir(t, "data", opts)
+						l = testkit.Partition(t, d, "users", 0)
+					}
+					require.NoError(t, d.Maintain(t.Context()))
+					if minute < 9 && !c.restart {
+						requireOffsets(t, l, 0, 1, 2)
+					}
+				}
+				requireOffsets(t, l, 0, 2)
+			})
+		})
+	}
+}

@@ -71,7 +71,7 @@ func (w *Rewriter) chooseLocked(v View, stable int64, policy compaction.Policy, 
 		if s.Base() >= b.ActiveBase {
 			break
 		}
-		e, err := w.extentOf(s, policy, v.endOf(s) > firstDirty)
+		e, err := w.extentOf(s, policy, now, v.endOf(s) > firstDirty)
 		if err != nil {
 			return compaction.Choice{}, "", err
 		}
@@ -102,7 +102,7 @@ func (v View) endOf(s *segment.Segment) int64 {
 
 // extentOf describes a segment for compaction.Choose. It reads timestamps only for a dirty segment,
 // and only if the policy has a compaction lag.
-func (w *Rewriter) extentOf(s *segment.Segment, policy compaction.Policy, dirty bool) (compaction.Extent, error) {
+func (w *Rewriter) extentOf(s *segment.Segment, policy compaction.Policy, now time.Time, dirty bool) (compaction.Extent, error) {
 	size, err := s.Size()
 	e := compaction.Extent{Base: s.Base(), Size: size, Largest: record.NoTimestamp, First: record.NoTimestamp}
 	if err != nil || !dirty || policy.MinLag <= 0 && policy.MaxLag <= 0 {
@@ -112,7 +112,11 @@ func (w *Rewriter) extentOf(s *segment.Segment, policy compaction.Policy, dirty 
 		return e, err
 	}
 	defer s.Release()
-	return withTimes(e, s)
+	e, err = withTimes(e, s)
+	if policy.MaxLag > 0 && isFuture(e.First, now) {
+		e.First = w.begunAt(s, now, policy.MaxLag).UnixMilli()
+	}
+	return e, err
 }
 
 // withTimes adds the first and largest timestamps of s to e. The caller has acquired s.
@@ -187,7 +191,7 @@ func (w *Rewriter) SealIfDue(now time.Time) {
 	if err != nil {
 		return
 	}
-	active, err := w.extentOf(w.log.Look().Set.Active, w.log.Settings().Policy, true)
+	active, err := w.extentOf(w.log.Look().Set.Active, w.log.Settings().Policy, now, true)
 	w.mu.Lock()
 	stuck := w.Remaining(w.uncleanable) != nil
 	w.mu.Unlock()

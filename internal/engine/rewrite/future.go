@@ -9,10 +9,26 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// This file reports a timestamp in the future that keeps a segment younger than the minimum compaction lag.
+// This file deals with timestamps in the future. They do not postpone a compaction that is due by age. One that keeps a
+// segment younger than the minimum compaction lag is reported.
 
 // futureSlack is how far ahead a timestamp may be without a report. Kafka's default lets a producer's clock be so fast.
 const futureSlack = time.Hour
+
+func isFuture(timestamp int64, now time.Time) bool {
+	return timestamp > now.Add(futureSlack).UnixMilli()
+}
+
+// begunAt takes the place of a first timestamp that is in the future. A segment that had records before the open is of
+// unknown age, and counts as older than the lag, because frequent restarts would otherwise postpone its compaction.
+func (w *Rewriter) begunAt(s *segment.Segment, now time.Time, lag time.Duration) time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if s.Base() < w.idle.openedEnd {
+		return now.Add(-lag - time.Millisecond)
+	}
+	return s.Created()
+}
 
 // stall is the record that was last reported, if it still blocks compaction.
 type stall struct {
@@ -48,7 +64,7 @@ func (w *Rewriter) futureRecordAt(base int64, now time.Time) (newest segment.Tim
 	}
 	defer s.Release()
 	newest, err := lookup.Newest(s)
-	return newest, err == nil && newest.Timestamp > now.Add(futureSlack).UnixMilli()
+	return newest, err == nil && isFuture(newest.Timestamp, now)
 }
 
 func (w *Rewriter) isStalled() bool {

@@ -43,11 +43,12 @@ func (w *Rewriter) Opened() {
 
 // isOld reports whether a record is older than segment.ms. If it was appended since the open, that time must also
 // have passed without a compaction. Otherwise an import of old records would be compacted at every check.
+// For a timestamp in the future, only that second rule applies.
 func (w *Rewriter) isOld(offset, timestamp int64, now time.Time) bool {
 	age := w.log.Settings().SegmentAge
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return now.Sub(time.UnixMilli(timestamp)) > age && (offset < w.idle.openedEnd || now.Sub(w.idle.since) > age)
+	return (now.Sub(time.UnixMilli(timestamp)) > age || isFuture(timestamp, now)) && (offset < w.idle.openedEnd || now.Sub(w.idle.since) > age)
 }
 
 // waitsForOld reports whether the active segment is older than segment.ms, and sealing it would make the log due.
