@@ -167,5 +167,5 @@ func (v *verification) isIntended(hole segment.OffsetRange) bool {
 		return true
 	}
 	unexplained, repaired := m.Explain(manifest.Point{Truncations: m.Truncations}, hole)
-	return hole.Next <= v.CleanedTo || v.recorded && len(unexplained) == 0 && !repaired
+	return hole.Next <= v.CleanedTo || v.recorded && m.OnlySwapped(hole) || v.recorded && len(unexplained) == 0 && !repaired
 }

@@ -168,6 +168,29 @@ func TestACompactionSurvivesAPowerCut(t *testing.T) {
 	t.Logf("%d crash points, %d disk states", points, states)
 }
 
+func TestTheGapsOfAnInterruptedCompactionAreNoWarning(t *testing.T) {
+	t.Parallel()
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	l := testkit.OpenLog(t, "log", compactableOptions(disk))
+	for i := range 12 { // the second record of each segment is superseded
+		testkit.AppendEach(t, l, testkit.KV(fmt.Sprint(i), fmt.Sprintf("%0400d", i)), testkit.KV("a", "v"))
+	}
+	var killed []*logtest.Disk
+	disk.OnOp(func(logtest.Op) { killed = append(killed, disk.Kill()) })
+	testkit.Compact(t, l, &seglog.CompactOptions{MapBytes: 4096})
+	disk.OnOp(nil)
+	for i := 0; i < len(killed); i += 5 {
+		for _, when := range []string{"before the restart", "after it"} {
+			report, err := seglog.Verify(t.Context(), "log", seglog.VerifyOptions{FS: killed[i].FS(), Jobs: 1})
+			require.NoError(t, err)
+			for _, p := range report.Problems {
+				require.NotEqual(t, "segment_gap", p.Kind, "kill %d, %s: %s", i, when, p)
+			}
+			require.NoError(t, testkit.OpenLog(t, "log", compactableOptions(killed[i])).Close())
+		}
+	}
+}
+
 // Each file system call of a compaction fails once, in each possible way.
 func TestACompactionSurvivesEveryFault(t *testing.T) {
 	t.Parallel()

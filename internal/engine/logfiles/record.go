@@ -263,7 +263,7 @@ func (d *Dir) recordSwapFrom(cleaned *Dir, bases []int64, next int64) error {
 		swap = append(swap, manifest.Swap(found))
 	}
 	return d.Record(func(m *manifest.Manifest) []manifest.Edit {
-		return append(swap, m.Change(manifest.Rewritten, bases[0], next))
+		return append(swap, m.SwapChange(bases[0], next))
 	})
 }
 

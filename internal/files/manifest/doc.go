@@ -53,8 +53,9 @@
 //	                                         truncation ends in a gap, no record below KEPT was removed.
 //	                                         The truncations up to the count INEXACT may have too low an
 //	                                         offset.
-//	rewritten N FROM TO                      Compaction, packing, an erasure, a repair or a fetch has
-//	                                         changed these offsets.
+//	rewritten N FROM TO 0 SWAP               Compaction, packing, an erasure, a repair or a fetch has
+//	                                         changed these offsets. Since 0.11.0, SWAP is 1 for the first
+//	                                         three, whose gaps are no loss. Earlier releases ignore it.
 //	lost N FROM TO                           The same, for a repair of a log that ships. It becomes
 //	                                         "rewritten" once the log has been opened with its store.
 //	adopted N FROM                           The log may have other records from there on: a Kafka

@@ -99,7 +99,7 @@ swapped 1 9d6b0640
 func TestThePackageCommentHasAValidExample(t *testing.T) {
 	example := doccomment.Example(t, "doc.go", "version 1\n")
 	compacted := Segment{0, 2391, 2400, 20114, Content{1502276930, 2209871455, 19240}, 1798761720904417362}
-	want := Manifest{ID: 50308357340083990, Number: 2, Segments: []Segment{compacted}, Changes: []Change{{Rewritten, 2, 0, 2400, false}}}
+	want := Manifest{ID: 50308357340083990, Number: 2, Segments: []Segment{compacted}, Changes: []Change{{Rewritten, 2, 0, 2400, false, false}}}
 	require.Equal(t, want, copyOf(read(t, diskWith(t, example)).Manifest()))
 
 	f := read(t, crashfs.New(crashfs.Options{}))

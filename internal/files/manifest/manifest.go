@@ -53,6 +53,7 @@ type Change struct {
 	Number   int64
 	From, To int64
 	Crashed  bool // a Resumed log had not been closed
+	Swapped  bool // the offsets were Rewritten by a swap, which loses nothing by accident
 }
 
 // Manifest is what a log has recorded. A Manifest is immutable once it is shared.
@@ -150,6 +151,20 @@ func (m *Manifest) Explain(since Point, r Range) (unexplained []Range, changed b
 		}
 	}
 	return unexplained, changed
+}
+
+// OnlySwapped reports whether swaps have rewritten all offsets of r, and no repair or fetch has changed any.
+func (m *Manifest) OnlySwapped(r Range) bool {
+	left := []Range{r}
+	for _, c := range m.Changes {
+		if (c.Kind == Rewritten || c.Kind == Lost) && c.From < r.Next && r.First < c.To {
+			if !c.Swapped {
+				return false
+			}
+			left = Without(left, Range{First: c.From, Next: c.To})
+		}
+	}
+	return len(left) == 0
 }
 
 // Without returns the offsets of the ranges that are not in `gone`.
@@ -320,6 +335,11 @@ func Checked(number int64) Edit { return edit(opChecked, number) }
 // Change returns the edit for the next change.
 func (m *Manifest) Change(kind Op, from, to int64) Edit { return edit(kind, m.Number+1, from, to) }
 
+// SwapChange returns the edit for the next change, if that is a swap of the offsets [from, to).
+func (m *Manifest) SwapChange(from, to int64) Edit {
+	return edit(Rewritten, m.Number+1, from, to, 0, 1)
+}
+
 // Resume returns the edit for a log that continues at `end` without knowing its store.
 func (m *Manifest) Resume(end int64, crashed bool) Edit {
 	return edit(Resumed, m.Number+1+rand.Int64N(1<<32), end, m.Number, flag(crashed))
@@ -382,7 +402,7 @@ func (m *Manifest) apply(e Edit) bool {
 		m.Truncations, m.Deleted = a[2], min(m.Deleted, a[1])
 		fallthrough
 	case Rewritten, Lost, Resumed, Conflict:
-		m.add(Change{e.Op, a[0], a[1], a[2], a[3] != 0})
+		m.add(Change{e.Op, a[0], a[1], a[2], a[3] != 0, a[4] != 0})
 	case Adopted:
 		m.Changes = slices.DeleteFunc(m.Changes, func(c Change) bool { return c.Kind == Resumed && c.From >= a[1] })
 		m.add(Change{Kind: Adopted, Number: a[0], From: a[1]})
@@ -428,6 +448,7 @@ func (m *Manifest) add(c Change) {
 		if i := slices.IndexFunc(m.Changes[:j], func(c Change) bool { return c.Kind == later.Kind }); i >= 0 {
 			old := m.Changes[i]
 			later.From, later.To, later.Crashed = min(later.From, old.From), max(later.To, old.To), later.Crashed && old.Crashed
+			later.Swapped = later.Swapped && old.Swapped
 			if later.Kind == Resumed { // Follows must still see the first open, and before any truncation since
 				later.To, i, j = old.To, j, i
 			}
@@ -442,7 +463,7 @@ func (m *Manifest) edits() []Edit {
 	all := []Edit{edit(opLog, m.ID, m.Number, flag(m.Rebuilt), m.Shipped), Start(m.Start, m.Offloaded)}
 	all = append(all, m.cutEdits()...)
 	for _, c := range m.Changes {
-		all = append(all, edit(c.Kind, c.Number, c.From, c.To, flag(c.Crashed)))
+		all = append(all, edit(c.Kind, c.Number, c.From, c.To, flag(c.Crashed), flag(c.Swapped)))
 	}
 	all = append(all, Delete(m.Deleted))
 	for _, s := range m.Segments {

@@ -221,11 +221,11 @@ func TestWhatAnEditDoes(t *testing.T) {
 		"unlist in a segment":   {[]Edit{Unlist(19)}, []Segment{a}, nil},
 		"a swap":                {[]Edit{Swap(joined), Swapped(true)}, []Segment{joined, c}, nil},
 		"an undone swap":        {[]Edit{Swap(joined), Swapped(false), Swapped(true)}, []Segment{a, b, c}, nil},
-		"a truncation":          {[]Edit{edit(Truncated, 2, 15, 1)}, []Segment{a, b, c}, []Change{{Truncated, 2, 15, 1, false}}},
+		"a truncation":          {[]Edit{edit(Truncated, 2, 15, 1)}, []Segment{a, b, c}, []Change{{Truncated, 2, 15, 1, false, false}}},
 		"a new manifest":        {[]Edit{edit(Lost, 2, 0, 5), Begin(3, true)}, nil, nil},
-		"shipped settles some":  {[]Edit{edit(Lost, 2, 0, 5), edit(Resumed, 3, 30, 2), edit(Lost, 4, 5, 9), edit(Resumed, 5, 30, 4), Shipped(3)}, []Segment{a, b, c}, []Change{{Rewritten, 2, 0, 5, false}, {Lost, 4, 5, 9, false}, {Resumed, 5, 30, 4, false}}},
-		"checked settles all":   {[]Edit{edit(Lost, 2, 0, 5), edit(Resumed, 3, 30, 2), edit(Conflict, 4, 5, 9), Checked(1)}, []Segment{a, b, c}, []Change{{Rewritten, 2, 0, 5, false}}},
-		"shipped and conflicts": {[]Edit{edit(Conflict, 2, 5, 9), Shipped(2)}, []Segment{a, b, c}, []Change{{Conflict, 2, 5, 9, false}}},
+		"shipped settles some":  {[]Edit{edit(Lost, 2, 0, 5), edit(Resumed, 3, 30, 2), edit(Lost, 4, 5, 9), edit(Resumed, 5, 30, 4), Shipped(3)}, []Segment{a, b, c}, []Change{{Rewritten, 2, 0, 5, false, false}, {Lost, 4, 5, 9, false, false}, {Resumed, 5, 30, 4, false, false}}},
+		"checked settles all":   {[]Edit{edit(Lost, 2, 0, 5), edit(Resumed, 3, 30, 2), edit(Conflict, 4, 5, 9), Checked(1)}, []Segment{a, b, c}, []Change{{Rewritten, 2, 0, 5, false, false}}},
+		"shipped and conflicts": {[]Edit{edit(Conflict, 2, 5, 9), Shipped(2)}, []Segment{a, b, c}, []Change{{Conflict, 2, 5, 9, false, false}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := copyOf(built(List(a), List(b), List(c)).With(x.edits...))

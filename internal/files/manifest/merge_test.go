@@ -85,7 +85,7 @@ func TestMergingAgainstAnUnboundedList(t *testing.T) {
 			} else if n == 3 {
 				e = edit(Resumed, m.Number+2+r.Int64N(1000), from, m.Number)
 			}
-			m, all = m.With(e), append(all, Change{e.Op, e.Args[0], e.Args[1], e.Args[2], false})
+			m, all = m.With(e), append(all, Change{e.Op, e.Args[0], e.Args[1], e.Args[2], false, false})
 			// Some points have one more change, as those of another copy of the log do.
 			points = append(points, Point{ID: id, Number: m.Number + r.Int64N(2), Truncations: m.Truncations, End: r.Int64N(1000)})
 		}
