@@ -163,3 +163,38 @@ func TestAKilledPartitionThatHasLostAllSegmentsIsRewound(t *testing.T) {
 	testkit.AppendEach(t, l, testkit.Many(1, 1)...)
 	require.Greater(t, l.LeaderEpoch(), int32(1000))
 }
+
+func TestACopyWithoutEmptyFilesKeepsAPartitionThatNeverHadARecord(t *testing.T) {
+	for _, restarts := range []int{0, 1} {
+		d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
+		for n := range int32(2) {
+			_, err := d.CreatePartition("orders", n, &seglog.CreateOptions{TopicID: [16]byte{1}})
+			require.NoError(t, err)
+		}
+		testkit.Plain(t, testkit.Partition(t, d, "orders", 0), 3)
+		for range restarts {
+			d = testkit.OpenDir(t, killDir(t, d), testkit.Manual)
+			testkit.Partition(t, d, "orders", 1)
+		}
+		dir := killDir(t, d)
+		paths, err := filepath.Glob(filepath.Join(dir, "orders-*", "*"))
+		require.NoError(t, err)
+		for _, path := range paths {
+			if testkit.FileSize(t, path) == 0 {
+				require.NoError(t, os.Remove(path))
+			}
+		}
+		report, err := seglog.Verify(t.Context(), filepath.Join(dir, "orders-1"), seglog.VerifyOptions{})
+		require.NoError(t, err)
+		require.Zero(t, report.Damage+report.Warnings)
+		reader := testkit.OpenLog(t, filepath.Join(dir, "orders-1"), seglog.Options{ReadOnly: true})
+		require.Empty(t, testkit.ReadAll(t, reader, 0))
+
+		d = testkit.OpenDir(t, dir, testkit.Manual)
+		require.EqualValues(t, 3, testkit.Partition(t, d, "orders", 0).Offsets().End)
+		l := testkit.Partition(t, d, "orders", 1)
+		testkit.Plain(t, l, 1)
+		require.EqualValues(t, 1, l.Offsets().End)
+		require.Empty(t, d.HealthProblems())
+	}
+}

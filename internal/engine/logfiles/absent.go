@@ -6,9 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/files/checkpoint"
@@ -73,12 +71,19 @@ func (d *Dir) HasLostAll() (bool, error) {
 		st := d.State
 		// A full disk omits the entry of such a truncation. An append after it would have left a note of the durable end.
 		truncated := st.Truncations > 0 && st.TruncatedTo <= st.LogStartOffset && d.found.note == nil
-		return !d.Rewinds().IsEmptying() && (st.Clean == nil && !truncated || st.DurableEnd > st.LogStartOffset), nil
+		return !d.Rewinds().IsEmptying() && (st.Clean == nil && !truncated && !d.isUnused() || st.DurableEnd > st.LogStartOffset), nil
 	}
 	if has, err := d.has(layout.ManifestName); has || err != nil {
 		return has, err
 	}
 	return d.isExpected()
+}
+
+// isUnused reports whether nothing was ever appended to the log. Since 0.10.0, whose mark is State.TimedAbove, a log
+// lists its writer in the manifest and creates the file of its durable end before it appends.
+func (d *Dir) isUnused() bool {
+	m := d.Manifest()
+	return d.recorded && d.State.TimedAbove == d.State.LogStartOffset+1 && len(m.Writers) == 0 && !d.found.exists
 }
 
 // ErrEmptied is the error of a reader for a log that has lost all its segments.
@@ -139,13 +144,8 @@ func (d *Dir) ShowLosses(all []*segment.Segment, missing []manifest.Range, remot
 	return all
 }
 
-// RepairCommand returns the command line that repairs a partition. It quotes the path for a shell if necessary.
-func RepairCommand(path string) string {
-	if plain, _ := regexp.MatchString(`^[\pL\pN_@%+=:,./\\~-]+$`, path); !plain {
-		path = "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
-	}
-	return "logtool repair " + path + " --yes"
-}
+// RepairCommand returns the command line that repairs a partition.
+func RepairCommand(path string) string { return fault.RepairCommand(path) }
 
 // RecordRemoval precedes the removal of the segments from `first` up to the offset `start`. If the disk refuses even
 // that write, it marks the log instead.

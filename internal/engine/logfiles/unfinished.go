@@ -10,8 +10,21 @@ import (
 )
 
 // IsUnfinished reports whether the log has no segment only because a crash has interrupted its creation or a
-// truncation. The next open for writing completes that. Call it if a listing has found no segment.
-func (d *Dir) IsUnfinished() bool { return d.Rewinds().IsEmptying() || d.isBeingCreated() }
+// truncation, or because a copy has omitted an empty file. The next open for writing creates the segment. Call it if a
+// listing has found no segment.
+func (d *Dir) IsUnfinished() bool {
+	return d.Rewinds().IsEmptying() || d.isBeingCreated() || d.isRecordedAsEmpty()
+}
+
+func (d *Dir) isRecordedAsEmpty() bool {
+	now := New(d.FS, d.Path, true)
+	now.Host = d.Host
+	if now.ReadState() != nil || !now.HasOwnState() {
+		return false
+	}
+	lost, _ := now.HasLostAll() // it reads no file for a log with a state
+	return !lost
+}
 
 // isBeingCreated reports whether the log is a partition of which nothing says that it ever had a segment. A Dir lists
 // a partition before it accepts the first record.
