@@ -207,6 +207,10 @@ type Stats struct {
 	Failed error
 	// Recovery is what Open found and did.
 	Recovery Recovery
+	// LastChange is a number that rises with each compaction, erasure, truncation and repair. LastRepair is the number
+	// of the last change that may have given up lost or damaged records, or 0. Their offsets then look as if they were
+	// deleted on purpose. So a replica stores LastChange, and deletes nothing if LastRepair is above that.
+	LastChange, LastRepair int64
 }
 
 // Stats returns the log's current statistics.
@@ -227,6 +231,8 @@ func (l *Log) Stats() (Stats, error) {
 		Failed:   l.writes.Failure(),
 		Recovery: l.recovery,
 	}
+	changes := l.files.Manifest()
+	s.LastChange, s.LastRepair = changes.Number, changes.LastRepair()
 	s.HighWatermark, s.LastStable = l.HighWatermark(), l.lastStable()
 	if m := l.producers.Manager; m != nil {
 		s.Producers = m.Len()

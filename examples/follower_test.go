@@ -3,17 +3,21 @@ package examples
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
 )
 
 // role is a running leader or follower.
@@ -67,13 +71,108 @@ func (p program) records(name string) (all []string) {
 	return all
 }
 
-func TestFollowerSurvivesKillsErasuresAndAnOlderLeader(t *testing.T) {
-	p := build(t, "follower")
+func freeAddress(t *testing.T) string {
 	free, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	address := free.Addr().String()
 	require.NoError(t, free.Close())
+	return free.Addr().String()
+}
 
+// stops checks that the follower ends, and keeps its records.
+func (p program) stops(follower *role, has []string) {
+	timer := time.AfterFunc(time.Minute, func() { _ = follower.cmd.Process.Kill() })
+	defer timer.Stop()
+	require.Error(p.t, follower.cmd.Wait())
+	require.Contains(p.t, follower.stderr.String(), "the leader has lost records that the follower has")
+	require.Equal(p.t, has, p.records("follower-0"))
+}
+
+// remedy runs the commands of the manual, and checks that both roles go on with all records.
+func (p program) remedy(address string, has []string) {
+	page, err := os.ReadFile("../docs/library/replication.md")
+	require.NoError(p.t, err)
+	_, commands, _ := strings.Cut(string(page), "start both again.\n\n```sh\n")
+	commands, _, _ = strings.Cut(commands, "```")
+	for line := range strings.Lines(commands) {
+		words := strings.Fields(line)
+		from, to := filepath.Join(p.dir, words[len(words)-2]), filepath.Join(p.dir, words[len(words)-1])
+		require.NoError(p.t, map[string]func() error{ // not every system has a shell
+			"mv": func() error { return os.Rename(from, to) },
+			"cp": func() error { return os.CopyFS(to, os.DirFS(from)) },
+			"rm": func() error { return os.RemoveAll(to) },
+		}[words[0]]())
+	}
+	for _, line := range []string{"k after the remedy", "k after a restart"} {
+		leader, follower := p.start("lead", address), p.start("follow", address)
+		leader.send(p.t, line)
+		leader.kill()
+		follower.kill()
+		has = append(has, line)
+		require.Equal(p.t, has, p.records("leader-0"))
+		require.Equal(p.t, has, p.records("follower-0"))
+	}
+}
+
+func TestFollowerKeepsWhatTheLeaderHasLost(t *testing.T) {
+	built := build(t, "follower")
+	for name, c := range map[string]struct {
+		lost              []int64 // segments
+		damaged, retained bool
+	}{
+		"all segments":            {lost: []int64{0, 1, 2, 3}},
+		"the first segment":       {lost: []int64{0}},
+		"a segment in the middle": {lost: []int64{1}},
+		"the last segments":       {lost: []int64{2, 3}},
+		"a damaged batch":         {damaged: true},
+		"nothing but retention":   {retained: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p, address := program{t, built.binary, t.TempDir()}, freeAddress(t)
+			dir, has := filepath.Join(p.dir, "leader-0"), []string{"a 1", "b 2", "c 3"}
+			change := func(do func(*seglog.Log) error) {
+				l, err := seglog.Open(dir, seglog.Options{Replicated: true, ManualEpochs: true})
+				require.NoError(t, err)
+				require.NoError(t, errors.Join(do(l), l.Close()))
+			}
+			follower := p.start("follow", address) // it outlasts each leader
+			for _, line := range has {
+				p.finish(line+"\n", "lead", address)
+				change(func(l *seglog.Log) error { _, err := l.Roll(); return err })
+			}
+			for _, base := range c.lost {
+				require.NoError(t, os.Remove(testkit.SegmentFile(dir, base, ".log")))
+			}
+			if c.retained {
+				change(func(l *seglog.Log) error { return l.DeleteBefore(1) })
+			}
+			if file := testkit.SegmentFile(dir, 1, ".log"); c.damaged {
+				require.NoError(t, os.WriteFile(file, bytes.Replace(testkit.ReadFile(t, file), []byte("b\x022"), []byte("b\x029"), 1), 0o644))
+			}
+			_, err := seglog.Repair(t.Context(), dir, seglog.RepairOptions{Apply: true})
+			require.NoError(t, err)
+			leader := p.start("lead", address)
+			if c.retained {
+				leader.send(t, "d 4")
+				leader.send(t, "e 5")
+				require.Equal(t, []string{"b 2", "c 3", "d 4", "e 5"}, p.records("follower-0"))
+				return
+			}
+			p.stops(follower, has)
+			p.stops(p.start("follow", address), has)
+			// A part of the remedy must do no harm.
+			requests := filepath.Join(p.dir, "follower-requests")
+			require.NoError(t, os.Rename(requests, requests+".away"))
+			p.stops(p.start("follow", address), has)
+			require.NoError(t, errors.Join(os.RemoveAll(requests), os.Rename(requests+".away", requests)))
+			leader.kill()
+			p.remedy(address, has)
+		})
+	}
+}
+
+func TestFollowerSurvivesKillsErasuresAndAnOlderLeader(t *testing.T) {
+	p := build(t, "follower")
+	address := freeAddress(t)
 	leader, follower := p.start("lead", address), p.start("follow", address)
 	var acknowledged []string
 	for round := range 2 * *kills {
@@ -125,8 +224,10 @@ func TestFollowerSurvivesKillsErasuresAndAnOlderLeader(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.NoError(t, l.Close())
-	p.start("lead", address)
-	require.Error(t, follower.cmd.Wait())
-	require.Contains(t, follower.stderr.String(), "the leader has lost records that the follower has")
-	require.Contains(t, p.records("follower-0"), "k only on the follower")
+	has := p.records("follower-0")
+	require.Contains(t, has, "k only on the follower")
+	leader = p.start("lead", address)
+	p.stops(follower, has)
+	leader.kill()
+	p.remedy(address, has)
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/rpc"
+	"strings"
 	"time"
 
 	"github.com/seglog/seglog"
@@ -19,7 +20,7 @@ type replica struct {
 // follow runs until the leader refuses the follower.
 func follow(ctx context.Context, address string) (err error) {
 	r := replica{has: Request{Position: seglog.FromStart}}
-	r.log, err = seglog.Open("follower-0", seglog.Options{Replicated: true})
+	r.log, err = seglog.Open("follower-0", replicated)
 	if err != nil {
 		return err
 	}
@@ -43,27 +44,36 @@ func follow(ctx context.Context, address string) (err error) {
 
 // resume removes the batches that a crash has left without their revision.
 func (r *replica) resume(ctx context.Context) error {
+	own, err := r.log.Stats()
+	if err != nil {
+		return err
+	}
 	last := r.requests.Cursor(nil)
 	defer last.Close()
 	if !last.Last(ctx) {
+		if own.End > 0 { // only a leader that began as a copy of this log accepts its revision
+			r.has = Request{Position: own.End, Revision: r.log.Revision(own.End), LastChange: own.LastChange}
+		}
 		return last.Err()
 	}
 	if err := json.Unmarshal(last.Record().Value, &r.has); err != nil || r.has.Position == seglog.FromStart {
 		return err
 	}
-	if r.log.Offsets().End < r.has.Position { // the follower has lost records, so it copies the log again
-		return r.store(Request{Position: seglog.FromStart})
+	r.has.Incomplete = own.End < r.has.Position
+	if r.has.Incomplete { // it copies the log again, unless the leader has lost records too
+		return nil
 	}
 	return r.log.ForceTruncateTo(r.has.Position)
 }
 
-// copyFrom returns nil if the connection is lost.
+// copyFrom returns nil if the connection is lost, or the leader is stopping.
 func (r *replica) copyFrom(leader *rpc.Client) error {
 	defer leader.Close()
 	for {
 		var a Answer
 		var refused rpc.ServerError
-		if err := leader.Call("Leader.Fetch", r.has, &a); errors.As(err, &refused) {
+		err := leader.Call("Leader.Fetch", r.has, &a)
+		if errors.As(err, &refused) && !strings.Contains(err.Error(), seglog.ErrClosed.Error()) { // rpc passes only the text
 			return err
 		} else if err != nil {
 			return nil //nolint:nilerr // the caller connects again

@@ -24,7 +24,7 @@ type Leader struct {
 }
 
 func lead(ctx context.Context, address string) error {
-	log, err := seglog.Open("leader-0", seglog.Options{Replicated: true})
+	log, err := seglog.Open("leader-0", replicated)
 	if err != nil {
 		return err
 	}
@@ -69,14 +69,18 @@ func (l *Leader) execute(ctx context.Context, line string) (err error) {
 // Fetch is the follower's remote call.
 func (l *Leader) Fetch(has Request, a *Answer) error {
 	at, err := l.log.CheckPosition(has.Position, has.Revision)
-	if errors.Is(at.Cause, seglog.ErrTruncated) || errors.Is(at.Cause, seglog.ErrRecreated) {
-		// The leader was put back from an older copy, so the follower may have the only copy of acknowledged records.
-		return fmt.Errorf("the leader has lost records that the follower has: %w", at.Cause)
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
+	stats, err := l.log.Stats()
+	if err != nil {
+		return err
+	}
+	if lost := lostSince(has, at, stats); lost != nil { // the follower may have the only copy of acknowledged records
+		return fmt.Errorf("the leader has lost records that the follower has: %w; see docs/library/replication.md", lost)
+	}
 	// After an erasure, an expired tombstone or retention, the follower copies the log again.
-	a.From, a.StartOver = at.Offset, at.Advice != seglog.GoOn || at.Offset != has.Position
+	a.From, a.StartOver = at.Offset, at.Advice != seglog.GoOn || at.Offset != has.Position || has.Incomplete
 	if !a.StartOver {
 		if err := l.acknowledge(has); err != nil {
 			return err
@@ -94,12 +98,24 @@ func (l *Leader) Fetch(has Request, a *Answer) error {
 	} else if next.Advice != seglog.GoOn { // the log has changed during the read
 		return l.Fetch(has, a)
 	}
-	a.Batches, a.Next = read.Batches, Request{read.NextOffset, next.Revision}
+	a.Batches, a.Next = read.Batches, Request{Position: read.NextOffset, Revision: next.Revision, LastChange: stats.LastChange}
 	a.Start, a.HighWatermark = read.Start, l.log.HighWatermark()
 	if len(a.Batches) == 0 { // so that an idle follower does not ask without a pause
 		wait, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 		defer cancel()
 		_ = l.log.WaitDurable(wait, a.From+1)
+	}
+	return nil
+}
+
+// lostSince returns why the log may lack records that nobody has meant to delete, or nil.
+func lostSince(has Request, at seglog.PositionCheck, stats seglog.Stats) error {
+	switch {
+	case errors.Is(at.Cause, seglog.ErrTruncated), errors.Is(at.Cause, seglog.ErrRecreated):
+		return at.Cause
+	case has.Position != seglog.FromStart && stats.LastRepair > has.LastChange:
+		// To CheckPosition, the result of a repair looks like that of retention or compaction.
+		return errors.New("its log was repaired")
 	}
 	return nil
 }

@@ -11,12 +11,18 @@ import (
 	"context"
 	"log"
 	"os"
+
+	"github.com/seglog/seglog"
 )
+
+var replicated = seglog.Options{Replicated: true, ManualEpochs: true}
 
 // Request says what the follower has on its disk.
 type Request struct {
-	Position int64
-	Revision string // of the leader's log at that position
+	Position   int64
+	Revision   string // of the leader's log at that position
+	LastChange int64  // likewise
+	Incomplete bool   // the follower has lost some of its records since
 }
 
 // Answer has the batches from an offset on.
