@@ -1,7 +1,6 @@
 package server
 
 import (
-	"encoding/binary"
 	"errors"
 	"math"
 	"time"
@@ -46,25 +45,30 @@ func readRecords(log *seglog.Log, offset int64, maxBytes int, opts *seglog.ReadO
 // It is a control batch, because after any other batch without records librdkafka doubles its fetch size, and reports
 // MSG_SIZE_TOO_LARGE once that is 1 GiB. With read_committed, aiokafka fails on a control batch without a record. So the
 // batch then has one, of no known type. That lies below the fetch offset, or kafka-go would deliver it.
+//
+// No record can lie below offset 0, where franz-go would refuse it. A fetch from there with read_committed therefore gets
+// an ordinary empty batch, which costs librdkafka one doubling.
 func appendBlank(dst []byte, first, last int64, epoch int32, isolation seglog.Isolation) ([]byte, error) {
+	empty := record.BatchHeader{
+		BaseOffset: last, LeaderEpoch: epoch, MaxTimestamp: record.NoTimestamp,
+		ProducerID: record.NoProducerID, ProducerEpoch: record.NoProducerEpoch, BaseSequence: record.NoSequence,
+	}
 	if isolation != seglog.ReadCommitted {
 		const control = 0x20
-		return record.AppendEmptyBatch(dst, record.BatchHeader{
-			BaseOffset: last, LeaderEpoch: epoch, Attributes: control, MaxTimestamp: record.NoTimestamp,
-			ProducerID: record.NoProducerID, ProducerEpoch: record.NoProducerEpoch, BaseSequence: record.NoSequence,
-		}), nil
+		empty.Attributes = control
+		return record.AppendEmptyBatch(dst, empty), nil
 	}
-	b := record.NewBuilder(record.BuilderOptions{LeaderEpoch: epoch, Control: true})
-	unknownType := record.Record{Key: []byte{0, 0, 0xff, 0xff}, Value: []byte{}, Timestamp: record.NoTimestamp}
-	if err := errors.Join(b.Append(unknownType), b.SetLastOffset(min(last-first+1, math.MaxInt32))); err != nil {
+	if first == 0 {
+		return record.AppendEmptyBatch(dst, empty), nil
+	}
+	b := record.NewBuilder(record.BuilderOptions{BaseOffset: first - 1, LeaderEpoch: epoch, Control: true})
+	// Sarama 1.27 decodes the value of each control record as that of a marker: a version and a coordinator epoch.
+	unknownType := record.Record{Key: []byte{0, 0, 0xff, 0xff}, Value: make([]byte, 6), Timestamp: record.NoTimestamp}
+	if err := errors.Join(b.Append(unknownType), b.SetLastOffset(first-1+min(last-first+1, math.MaxInt32))); err != nil {
 		return dst, err
 	}
 	encoded, err := b.Build()
-	if err != nil {
-		return dst, err
-	}
-	binary.BigEndian.PutUint64(encoded, uint64(first-1)) // the base offset, which a Builder does not let be -1
-	return append(dst, encoded...), nil
+	return append(dst, encoded...), err
 }
 
 // withoutAdjacentEmpty removes, in place, each empty batch that another one follows. It reports whether a record at or

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
@@ -110,7 +111,7 @@ func TestAFetchWaitsForARecordAfterEmptyBatches(t *testing.T) {
 // librdkafka doubles its fetch size after a response with neither a record nor a control batch. With read_committed,
 // aiokafka needs a record in each control batch. kafka-go delivers control records, unless they lie below its offset.
 func TestAFetchAtAnErasedTailGetsAControlBatchThatEndsAtTheLogEnd(t *testing.T) {
-	for shape, offset := range map[string]int64{". x": 1, ". xxx": 2, ". x | xx x": 1, ".xx": 1, "xx": 0, ". _": 1, ". x _ _": 1} {
+	for shape, offset := range map[string]int64{". x": 1, ". xxx": 2, ". x | xx x": 1, ".xx": 1, "xx": 1, ". _": 1, ". x _ _": 1} {
 		t.Run(shape, func(t *testing.T) {
 			b, c := start(t)
 			log := logOf(t, b.Dir())
@@ -129,10 +130,28 @@ func TestAFetchAtAnErasedTailGetsAControlBatchThatEndsAtTheLogEnd(t *testing.T) 
 				var offsets []int64
 				for r, err := range blank.Records(nil) {
 					require.NoError(t, err)
+					require.Len(t, r.Value, 6, "Sarama 1.27 reads a version and an epoch from it")
 					offsets = append(offsets, r.Offset)
 				}
 				require.Equal(t, want, offsets)
 			}
 		})
+	}
+}
+
+func TestFranzGoPassesAPartitionThatIsEmptyFromOffsetZero(t *testing.T) {
+	for _, shape := range []string{"x", "xx | x", "_"} {
+		b, c := start(t)
+		log := logOf(t, b.Dir())
+		appendShape(t, log, shape)
+		for isolation, level := range []kgo.IsolationLevel{kgo.ReadUncommitted(), kgo.ReadCommitted()} {
+			req := fetchRequest(0)
+			req.IsolationLevel = int8(isolation)
+			got := c.fetch(req)
+			read, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{IsolationLevel: level}, &got, kgo.DefaultDecompressor(), nil)
+			require.NoError(t, read.Err)
+			require.Empty(t, read.Records)
+			require.Equal(t, log.Offsets().End, next)
+		}
 	}
 }
