@@ -1,6 +1,6 @@
 module github.com/seglog/seglog/raftstore
 
-go 1.25.0
+go 1.26.0
 
 replace github.com/seglog/seglog => ..
 
@@ -23,7 +23,7 @@ require (
 	github.com/hashicorp/go-metrics v0.7.0 // indirect
 	github.com/hashicorp/golang-lru v1.0.2 // indirect
 	github.com/huandu/skiplist v1.2.1 // indirect
-	github.com/klauspost/compress v1.21.0 // indirect
+	github.com/klauspost/compress v1.21.1 // indirect
 	github.com/mattn/go-colorable v0.1.12 // indirect
 	github.com/mattn/go-isatty v0.0.14 // indirect
 	github.com/pierrec/lz4/v4 v4.2.1 // indirect

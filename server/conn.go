@@ -229,7 +229,11 @@ func (c *conn) respond(h header, resp kmsg.Response) error {
 	buf := borrow(&responses, &lease)
 	defer buf.free()
 	// A client reads the error of ApiVersions before it knows the version (KIP-511).
-	buf.b = appendBody(h.appendResponse(buf.b, resp.IsFlexible() && h.key != kmsg.ApiVersions), resp)
+	encoded := appendBody(h.appendResponse(buf.b, resp.IsFlexible() && h.key != kmsg.ApiVersions), resp)
+	if encoded == nil {
+		return fmt.Errorf("the response to %v has a string that is too long for the protocol", h)
+	}
+	buf.b = encoded
 	binary.BigEndian.PutUint32(buf.b, uint32(len(buf.b)-sizeBytes))
 	if err := buf.hold(&lease); err != nil {
 		return err

@@ -135,6 +135,7 @@ func TestBadRequestsCloseTheConnectionWithOneLine(t *testing.T) {
 		"only versions 4 to 18":     frame(&kmsg.FetchRequest{Version: 3}, 0),
 		"client id is longer":       sized([]byte{0, 3, 0, 0, 0, 0, 0, 0, 1, 1}),
 		"exceeds the bytes":         sized(slices.Concat(heartbeat[:len(heartbeat)-1], hugeCount)),
+		"more than 32767 bytes":     sized(slices.Concat(heartbeat[:11], binary.AppendUvarint(nil, 1<<15+1), make([]byte, 1<<15), heartbeat[12:])),
 		"more than 500000 entries":  frame(&kmsg.DescribeGroupsRequest{Version: 5, Groups: make([]string, 500_001)}, 0),
 		"ends after 2 of 100663288": {6, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 0},
 	} {

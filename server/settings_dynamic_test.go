@@ -121,6 +121,15 @@ func TestLimitsOfConnectionsChangeAtOnce(t *testing.T) {
 	}
 }
 
+func TestTheSettingsOfAllGroupsHaveALimitedSize(t *testing.T) {
+	_, c := start(t)
+	var refusal string
+	for n := 0; n < 200 && refusal == ""; n++ {
+		refusal = c.change(ofGroup, fmt.Sprint(strings.Repeat("g", 32_000), n), interval+"=5")
+	}
+	require.Regexp(t, "^44 .*bytes", refusal)
+}
+
 func TestAGroupHasItsOwnTimes(t *testing.T) {
 	b, c := start(t, new(journal).option(), configured(t, "seglog.max.groups=3"))
 	is(t, "", c.change(ofGroup, "quick", interval+"=123"))
@@ -141,7 +150,6 @@ func TestAGroupHasItsOwnTimes(t *testing.T) {
 	require.Regexp(t, "^40 .*streams.num.standby.replicas", c.change(ofGroup, "quick", "streams.num.standby.replicas=1"))
 	require.Regexp(t, "^40 .*must be less than", c.change(ofGroup, "quick", "share.heartbeat.interval.ms=45000"))
 	require.Regexp(t, "^42 .*UTF-8", c.change(ofGroup, "\xff", interval+"=5"))
-	require.Regexp(t, "^44 .*bytes", c.change(ofGroup, strings.Repeat("g", 4<<20), interval+"=5"))
 	is(t, "", c.change(ofGroup, "third", interval+"=5"))
 	require.Regexp(t, "^44 .*seglog.max.groups", c.change(ofGroup, "fourth", interval+"=5"))
 	is(t, "", c.change(ofGroup, "brief", groupSession))

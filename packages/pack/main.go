@@ -28,7 +28,7 @@ type platform struct {
 }
 
 // platforms has the targets of .goreleaser.yaml. A static program runs with any C library, so one
-// wheel has the tags of both glibc and musl. Go 1.25 and 1.26 need macOS 12.
+// wheel has the tags of both glibc and musl. Go 1.26 needs macOS 12.
 var platforms = map[string]platform{
 	"linux/amd64":   {[]string{"manylinux2014_x86_64", "manylinux_2_17_x86_64", "musllinux_1_1_x86_64", "musllinux_1_2_x86_64"}, "linux", "x64", "linux-x86_64"},
 	"linux/arm64":   {[]string{"manylinux2014_aarch64", "manylinux_2_17_aarch64", "musllinux_1_1_aarch64", "musllinux_1_2_aarch64"}, "linux", "arm64", "linux-aarch_64"},

@@ -23,6 +23,7 @@ const MaxEntries = 500_000
 var (
 	errShort   = errors.New("a length or count exceeds the bytes that follow")
 	errEntries = fmt.Errorf("more than %d entries", MaxEntries)
+	errString  = fmt.Errorf("a string has more than %d bytes", math.MaxInt16)
 	errReplica = errors.New("the replica state has tags")
 )
 
@@ -154,7 +155,10 @@ func (w *walker) walk(f *field) {
 	case fixed:
 		w.take(int64(f.size))
 	case blob:
-		w.take(max(0, w.length(f.size)))
+		// Kafka refuses such a string too, and no response could repeat it.
+		if taken := w.take(max(0, w.length(f.size))); f.size == 2 && len(taken) > math.MaxInt16 {
+			w.err = errString
+		}
 	case array:
 		for n := w.length(f.size); n > 0 && w.enter(); n-- {
 			w.walk(&f.fields[0])
