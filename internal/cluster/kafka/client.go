@@ -131,7 +131,7 @@ func Connect(ctx context.Context, u URL, opts Options) (*Client, error) {
 }
 
 func (c *Client) options(u URL, s *Security, mechanism string) []kgo.Opt {
-	versions := kversion.Stable()
+	versions := kversion.V4_2_0() // an older broker refuses a newer ApiVersions request, which costs a round trip
 	for key, version := range map[kmsg.Key]int16{
 		kmsg.Fetch: 12, kmsg.OffsetCommit: 9, kmsg.OffsetFetch: 9, // later versions name topics only by id
 		kmsg.Produce: 11, kmsg.AddPartitionsToTxn: 3, kmsg.EndTxn: 4, // later versions select the transactions of KIP-890
