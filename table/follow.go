@@ -53,12 +53,12 @@ func (t *Table[V]) round(ctx context.Context) (stable int64, err error) {
 	t.mu.Lock()
 	t.begun++
 	t.mu.Unlock()
-	if t.readOnly {
-		if err := t.log.Refresh(); err != nil {
-			return 0, err
-		}
-	}
 	for {
+		if t.readOnly { // also after a discard, whose cause may be newer than the last refresh
+			if err := t.log.Refresh(); err != nil {
+				return 0, err
+			}
+		}
 		stable, err = t.log.LastStableOffset()
 		if err == nil && t.position > max(stable, t.log.Offsets().Start) {
 			t.discard(errUncommitted)
