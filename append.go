@@ -328,12 +328,12 @@ func (l *Log) readyLocked(w *write) error {
 			return err
 		}
 	}
-	if err := l.writePendingStateLocked(); err != nil {
-		return err
-	}
-	if !l.append.begun {
+	if !l.append.begun { // first, so that a reader which finds the log open also finds its writer
 		l.append.begun = true
 		l.files.Note(manifest.BeginWriter(l.writes.End()))
+	}
+	if err := l.writePendingStateLocked(); err != nil {
+		return err
 	}
 	if err := l.files.End.BeforeAppend(w.hasGaps || w.first > l.writes.End()); err != nil {
 		return err

@@ -43,6 +43,8 @@ var (
 	ErrTombstoneExpired = fault.ErrTombstoneExpired
 	// ErrErased: Log.Erase may have removed a record that a reader has read.
 	ErrErased = fault.ErrErased
+	// ErrInvalidRevision: a text is not one that Log.CheckPosition or Log.Revision has returned.
+	ErrInvalidRevision = fault.ErrInvalidRevision
 	// ErrClosed: the log, or a cursor, was closed.
 	ErrClosed = errors.New("log is closed")
 	// ErrOffline: Dir.Repair or Dir.Reindex has closed the partition for a while, so try again. The error

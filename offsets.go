@@ -67,7 +67,7 @@ func (l *Log) publish(change func(*view)) {
 	for {
 		old := l.view.Load()
 		next, st := *old, l.files.LastState()
-		next.Expired, next.Harmless = st.Expired, revisions.Harmless(st)
+		next.Expired, next.Harmless, next.Missed = st.Expired, revisions.Harmless(st), revisions.Missed(st)
 		if change(&next); l.view.CompareAndSwap(old, &next) {
 			return
 		}

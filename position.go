@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/manifest"
 )
 
 // This file has the check of a reader's position. Package revisions makes the decisions.
@@ -52,8 +54,12 @@ type PositionCheck struct {
 // tombstone that expired before it did, and the erasure of a record that it may have.
 //
 // Begin with FromStart and an empty revision. After each read, and after a restart, pass your position and the
-// revision of the last result. With an empty revision, or a text that is none, only the bounds of the log are checked.
-// A check reads up to three batches. For a read-only log, call Refresh first.
+// revision of the last result. A revision is one word of ASCII letters, digits, "-" and "_"; allow 255 bytes for it. A
+// text that is cut off or changed is ErrInvalidRevision. With an empty revision, only the bounds of the log are checked.
+// A check reads up to five batches. For a read-only log, call Refresh first.
+//
+// The advice is GoOn only if the log confirms the position: by the record before it or, if that is gone, by its own
+// identity and history, which a backup keeps. In a Kafka broker's directory those are the topic id and the leader epoch.
 //
 // When the log does not show whether a reader is affected, the advice is ReadAgain: after an erasure in a log that has
 // been compacted, for example, because the reader may have an older value of the key. The check does not know of the
@@ -68,16 +74,18 @@ func (l *Log) CheckPosition(position int64, revision string) (PositionCheck, err
 	if position < 0 {
 		return PositionCheck{}, fmt.Errorf("check position: %w", &OffsetError{Offset: position, Start: l.logStart(), End: l.writes.End()})
 	}
-	was, ok := revisions.Parse(revision)
-	if !ok {
+	was, err := revisions.Parse(revision)
+	if revision == "" {
 		was = revisions.Of(revised{l}, position)
+	} else if err != nil {
+		return PositionCheck{}, fmt.Errorf("check position: %w", err)
 	}
 	c := revisions.Check(revised{l}, position, was)
 	cause := causeOf(c, position)
 	switch {
 	case cause == nil:
 		return PositionCheck{GoOn, nil, c.Unread, c.Now.String(), c.Unread}, nil
-	case c.Kept == 0, c.Deleted, c.Expired, c.Erased:
+	case c.Kept == 0, c.Deleted, c.Missed != nil, c.Erased:
 		again := l.readAll(ReadAgain, cause)
 		again.Unread = max(c.Unread, again.Offset)
 		return again, nil
@@ -102,9 +110,7 @@ func causeOf(c revisions.Changes, position int64) error {
 	if c.Deleted {
 		all = append(all, &OffsetError{Offset: min(position, c.Kept), Start: c.Start, End: c.End})
 	}
-	if c.Expired {
-		all = append(all, ErrTombstoneExpired)
-	}
+	all = append(all, c.Missed)
 	if c.Erased {
 		all = append(all, ErrErased)
 	}
@@ -122,18 +128,32 @@ func (l *Log) Revision(position int64) string {
 
 // ReplacedSince is the part of [Log.CheckPosition] that finds replaced records. It returns the offset from which the
 // log may have other records than it had at a Revision, and whether it was deleted and created again. The offset is the
-// log start if nothing shows where the change begins. It is math.MaxInt64 if nothing was replaced, or if the text is no
-// revision.
+// log start if nothing shows where the change begins. It is math.MaxInt64 if nothing was replaced, or if the revision is
+// empty. A text that is no revision counts as that of another log.
 func (l *Log) ReplacedSince(revision string) (offset int64, recreated bool) {
-	was, ok := revisions.Parse(revision)
-	if !ok {
+	was, err := revisions.Parse(revision)
+	if revision == "" {
 		return revisions.Unchanged, false
+	} else if err != nil {
+		return l.logStart(), true
 	}
 	offset, recreated = revisions.ReplacedSince(revised{l}, was)
 	return max(offset, l.logStart()), recreated
 }
 
 // These methods make revised a revisions.Checked.
+
+func (l revised) Manifest() *manifest.Manifest { return l.files.Manifest() }
+
+func (l revised) Identity() revisions.Identity {
+	stored, m := l.stored()
+	id := revisions.Identity{Manifest: stored, Open: l.files.OpenID}
+	id.Origin, id.Created = m.Origin(stored)
+	if topic := l.files.TopicID(); !topic.IsZero() {
+		id.Topic = 1 + int64(crc32c.Sum(topic[:]))
+	}
+	return id
+}
 
 func (l revised) Expired() int64 { return l.view.Load().Expired }
 

@@ -452,7 +452,8 @@ func (l revised) LocalSegments() *segmentset.Set { return l.set() }
 func (l revised) Start() int64                   { return l.logStart() }
 func (l revised) End() int64                     { return l.writes.End() }
 
-func (l revised) Stored() (id int64, m *manifest.Manifest) {
+// stored returns the manifest, and the id in its file. The id is 0 if there is no valid file.
+func (l revised) stored() (id int64, m *manifest.Manifest) {
 	if !l.opts.ReadOnly {
 		m = l.files.Manifest()
 		return m.ID, m

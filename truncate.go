@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/engine/journal"
+	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/rewrite"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/files/checkpoint"
@@ -235,11 +236,9 @@ func (l *Log) lowerState(last *segment.Segment, offset int64, rewritten OffsetRa
 	return l.recordTruncation(rewritten, kept, rewritten.Next, offset, func(st *checkpoint.State) {
 		// If offset is in a gap, the files end at rewritten.Next until the log has rolled.
 		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, rewritten.Next))
-		if offset < st.FirstDirty { // a removed record may have replaced a tombstone that a reader has yet to get
-			st.FirstDirty, st.Expired = offset, offset
-		}
+		revisions.Truncate(st, l.files.Manifest(), offset)
 		st.KnownGaps = min(st.KnownGaps, offset)
-		st.Expired, st.HighWatermark = min(st.Expired, offset), min(st.HighWatermark, offset)
+		st.HighWatermark = min(st.HighWatermark, offset)
 		// A batch that cannot be split is removed whole, so only the segment's base is certain.
 		st.DurableEnd = min(st.DurableEnd, last.Base())
 	})
@@ -291,7 +290,7 @@ func (l *Log) recordTruncation(rewritten OffsetRange, kept, filesEnd, end int64,
 		if rewritten.First < rewritten.Next {
 			edits = append(edits, m.Change(manifest.Rewritten, rewritten.First, rewritten.Next))
 		}
-		return append(edits, m.With(edits...).Truncate(from, kept))
+		return append(edits, m.With(edits...).Truncate(from, kept), manifest.BeginWriter(max(from, kept)))
 	})
 	if err == nil {
 		err = l.files.ChangeState(func(st *checkpoint.State) {

@@ -94,22 +94,26 @@ func (c *Consumer) rewind(f *fetched, log *seglog.Log, now revisions.Running, to
 	return nil
 }
 
-// missTombstone reports that a tombstone has expired before the consumer read it, and reads the partition again. A Queue
-// and ExactlyOnce stay where they are: they would repeat their work, and still not get the tombstone.
+// missTombstone reports that compaction has removed a record which the consumer needed, and reads the partition again. A
+// Queue and ExactlyOnce stay where they are: they would repeat their work, and still not get the record.
 func (c *Consumer) missTombstone(f *fetched, log *seglog.Log, now revisions.Running) error {
 	tp, from := f.p.TopicPartition, f.from.position
+	current := c.current(tp, log)
+	cause := revisions.Missed(current.Log.Latest())
 	if c.opts.OffsetReset == None {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		f.p.missed = f.p.seeks == f.seeks
-		return &PartitionError{tp, from, seglog.ErrTombstoneExpired}
+		return &PartitionError{tp, from, cause}
 	}
-	condition.MissedTombstone(c.logger(), c.opts.Group, tp.Topic, tp.Partition, from)
+	if cause == seglog.ErrTombstoneExpired {
+		condition.MissedTombstone(c.logger(), c.opts.Group, tp.Topic, tp.Partition, from)
+	}
 	if !c.ownsCommits {
-		return c.restart(f, log, now, seglog.ErrTombstoneExpired)
+		return c.restart(f, log, now, cause)
 	}
-	if c.revise(f, now.Told(c.current(tp, log))) {
-		c.reportReset(tp, from, from, &PartitionError{tp, from, seglog.ErrTombstoneExpired})
+	if c.revise(f, now.Told(current)) {
+		c.reportReset(tp, from, from, &PartitionError{tp, from, cause})
 	}
 	return nil
 }

@@ -99,7 +99,8 @@ type Events struct {
 	// Reset: the position of a partition was set by OffsetReset, or, after a truncation,
 	// to where the log was cut. from is -1 if there was none. Records between the two are
 	// read again, or never. If cause matches seglog.ErrTombstoneExpired, discard what you have
-	// made of the partition, because it may have a deleted key.
+	// made of the partition, because it may have a deleted key. If it matches
+	// seglog.ErrTruncated, discard what you have made of the records from `to` on.
 	Reset func(tp offsetslog.TopicPartition, from, to int64, cause error)
 	// Overtaken: records were deleted before the consumer had read them, so it skips the offsets
 	// [from, to). To prevent that, see [seglog.Dir.RetentionGroups].

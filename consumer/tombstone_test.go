@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/offsetslog"
@@ -386,4 +387,34 @@ func TestACommitWithARevisionStillShowsThatTheLogHadReachedIt(t *testing.T) {
 		}
 	}
 	require.Equal(t, []string{"seglog.seen.v1=", "seglog.revision.v1=0 0"}, headers)
+}
+
+func TestATruncationInTheCompactedPartIsNoExpiredTombstone(t *testing.T) {
+	withAudience(t, func(t *testing.T, a *audience) {
+		a.start()
+		a.reads("ann", "bob")
+		for _, key := range []string{"ann", "cy", "ann"} {
+			a.write(orders, key)
+		}
+		a.compact(orders)
+		require.NoError(t, a.log(orders).TruncateTo(4)) // the group has an older value of ann than the one at offset 2
+		a.start()
+		a.reads("bob", "cy")
+		require.Equal(t, []string{"2 to 0: " + fault.ErrCompactedAndCut.Error()}, a.resets)
+		require.NotContains(t, a.logged.String(), "tombstone")
+	})
+}
+
+func TestATruncationAfterACompactionThatRemovedNothingRaisesNoAlarm(t *testing.T) {
+	withAudience(t, func(t *testing.T, a *audience) {
+		a.start()
+		a.reads("ann", "bob")
+		a.write(orders, "cy")
+		a.write(orders, "dan")
+		a.compact(orders)
+		require.NoError(t, a.log(orders).TruncateTo(3))
+		a.start()
+		a.reads("cy")
+		require.Empty(t, a.resets)
+	})
 }

@@ -116,15 +116,17 @@ func (p program) remedy(address string, has []string) {
 func TestFollowerKeepsWhatTheLeaderHasLost(t *testing.T) {
 	built := build(t, "follower")
 	for name, c := range map[string]struct {
-		lost              []int64 // segments
-		damaged, retained bool
+		lost                         []int64 // segments
+		damaged, retained, recovered bool
 	}{
-		"all segments":            {lost: []int64{0, 1, 2, 3}},
-		"the first segment":       {lost: []int64{0}},
-		"a segment in the middle": {lost: []int64{1}},
-		"the last segments":       {lost: []int64{2, 3}},
-		"a damaged batch":         {damaged: true},
-		"nothing but retention":   {retained: true},
+		"all segments":                   {lost: []int64{0, 1, 2, 3}},
+		"the first segment":              {lost: []int64{0}},
+		"a segment in the middle":        {lost: []int64{1}},
+		"the last segments":              {lost: []int64{2, 3}},
+		"a damaged batch":                {damaged: true},
+		"a damaged batch, and recover":   {damaged: true, recovered: true},
+		"the first segment, and recover": {lost: []int64{0}, recovered: true},
+		"nothing but retention":          {retained: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p, address := program{t, built.binary, t.TempDir()}, freeAddress(t)
@@ -147,6 +149,10 @@ func TestFollowerKeepsWhatTheLeaderHasLost(t *testing.T) {
 			}
 			if file := testkit.SegmentFile(dir, 1, ".log"); c.damaged {
 				require.NoError(t, os.WriteFile(file, bytes.Replace(testkit.ReadFile(t, file), []byte("b\x022"), []byte("b\x029"), 1), 0o644))
+			}
+			if c.recovered {
+				_, err := seglog.Recover(t.Context(), dir, dir+".new", seglog.RecoverOptions{})
+				require.NoError(t, errors.Join(err, os.RemoveAll(dir), os.Rename(dir+".new", dir)))
 			}
 			_, err := seglog.Repair(t.Context(), dir, seglog.RepairOptions{Apply: true})
 			require.NoError(t, err)

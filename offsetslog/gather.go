@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/fault"
 )
 
 // This file finds the groups that were stored under another partition count. A group's partition is a hash of its id,
@@ -168,7 +169,7 @@ func (p *partition) membershipRecords(ctx context.Context, ids []string) (map[st
 	for r, err := range p.log.Load().Records(ctx, seglog.FromStart, opts) {
 		if errors.Is(err, seglog.ErrCorrupt) { // loading has counted it
 			continue
-		} else if errors.Is(err, seglog.ErrTombstoneExpired) {
+		} else if fault.IsMissed(err) {
 			return p.membershipRecords(ctx, ids)
 		} else if err != nil {
 			return nil, err

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -53,7 +54,7 @@ func (l *loaded) replay(ctx context.Context, log *seglog.Log, n int32) error {
 			if err = l.apply(r.Key, r.Value, r.Timestamp); err != nil {
 				err = fmt.Errorf("offset %d: %w", r.Offset, err)
 			}
-		} else if errors.Is(err, seglog.ErrTombstoneExpired) {
+		} else if fault.IsMissed(err) {
 			*l = loaded{states: map[key]*stored{}}
 			return l.replay(ctx, log, n)
 		} else if !errors.Is(err, seglog.ErrCorrupt) {

@@ -331,3 +331,22 @@ func TestCompactionDoesNotRebuildATableThatKeepsUp(t *testing.T) {
 	require.Empty(t, contents(t, open(t, l, opts)))
 	require.EqualValues(t, 1, rebuilds.Load())
 }
+
+func TestASnapshotOfAnotherHistoryIsNotUsed(t *testing.T) {
+	dir, backup := filepath.Join(t.TempDir(), "log"), filepath.Join(t.TempDir(), "backup")
+	opts := &table.Options{Snapshot: filepath.Join(t.TempDir(), "snapshot"), Logger: slog.New(slog.DiscardHandler)}
+	l := testkit.OpenLog(t, dir, testkit.Compacted)
+	testkit.AppendEach(t, l, testkit.KV("ann", "1"), testkit.KV("bob", "1"), testkit.KV("bob", "2"))
+	testkit.Compact(t, l, &seglog.CompactOptions{Active: true})
+	_, err := l.Backup(t.Context(), backup)
+	require.NoError(t, errors.Join(err, l.Close(), os.RemoveAll(dir)))
+
+	l = testkit.OpenLog(t, dir, testkit.Compacted)
+	tab := open(t, l, opts)
+	put(t, tab, "x=1", "y=1")
+	require.NoError(t, errors.Join(tab.Close(), l.Close(), os.RemoveAll(dir)))
+
+	_, err = seglog.Restore(t.Context(), backup, dir, nil)
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"ann": "1", "bob": "2"}, contents(t, open(t, testkit.OpenLog(t, dir, testkit.Compacted), opts)))
+}

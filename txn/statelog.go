@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -105,7 +106,7 @@ func (s *stateLog) load(n int32) (map[string]Metadata, error) {
 // replay applies the records of a log to ids.
 func replay(ctx context.Context, log *seglog.Log, from int64, ids map[string]Metadata) error {
 	for r, err := range log.Records(ctx, from, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
-		if errors.Is(err, seglog.ErrTombstoneExpired) {
+		if fault.IsMissed(err) {
 			clear(ids)
 			return replay(ctx, log, from, ids)
 		} else if err != nil {

@@ -132,7 +132,7 @@ func (r *recovering) run(ctx context.Context, dir, newDir string) error {
 	if err != nil {
 		return err
 	}
-	r.out.FS = vfs.Private(r.out.FS, r.out.Path)
+	r.out.FS, r.out.CopyOf = vfs.Private(r.out.FS, r.out.Path), r.log.Manifest()
 	made, err := r.emptyOutput(dir)
 	if err != nil {
 		return err
@@ -296,7 +296,7 @@ func (r *recovering) copy() (err error) {
 	}
 	r.out.State = checkpoint.State{LogStartOffset: r.report.Start, KnownGaps: r.knownGaps(), Joined: min(r.log.State.Joined, r.report.End), Producers: r.txns.hasProducers}
 	r.out.State.Truncations, r.out.State.TruncatedTo = r.log.State.Truncations, r.log.State.TruncatedTo
-	r.out.State.Expired = min(r.log.State.Expired, r.report.End)
+	r.out.State.Expired, r.out.State.ExpiredByCut = min(r.log.State.Expired, r.report.End), r.log.State.ExpiredByCut
 	r.out.State.Compaction = r.log.State.Compaction
 	r.out.State.Epochs = r.log.State.Epochs
 	r.out.State.Marks = r.log.State.Marks

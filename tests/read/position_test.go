@@ -2,6 +2,7 @@ package read_test
 
 import (
 	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -12,7 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -60,6 +63,19 @@ func (c *changing) backUp() (restore func(string)) {
 		_, err := seglog.Restore(c.Context(), backup, dir, nil)
 		require.NoError(c, err)
 	}
+}
+
+// revisionOf090 returns the text that release 0.9.0 has for a position, if the batch before it begins at `first`.
+func revisionOf090(t *testing.T, l *seglog.Log, first, position int64) string {
+	f := manifest.File{FS: vfs.OS, Path: filepath.Join(l.Dir(), "seglog.manifest")}
+	require.NoError(t, f.Read(0))
+	var batch, last []byte
+	for _, r := range testkit.ReadAll(t, l, first)[:position-first] {
+		last = fmt.Appendf(nil, "%d %d %s%s", r.Timestamp, len(r.Key), r.Key, r.Value)
+		batch = append(batch, last...)
+	}
+	return fmt.Sprint(f.Manifest().ID, f.Manifest().Truncations, position-1, crc32.ChecksumIEEE(batch), l.LeaderEpochAt(position-1),
+		crc32.ChecksumIEEE(last), first, position-first)
 }
 
 func checkPosition(t *testing.T, l *seglog.Log, position int64, revision string) seglog.PositionCheck {
@@ -119,7 +135,7 @@ func TestCheckPosition(t *testing.T) {
 			running := testkit.OpenBeside(t, c.log, seglog.Options{})
 			revisions := []string{
 				checkPosition(t, c.log, 4, begin.Revision).Revision, c.log.Revision(4), running.Revision(4),
-				strings.Join(strings.Fields(running.Revision(4))[:8], " "), // as 0.9.0 wrote it
+				revisionOf090(t, c.log, 3, 4),
 			}
 			tt.change(c)
 			require.NoError(t, running.Refresh())
@@ -208,7 +224,11 @@ func TestATruncationAboveTheReaderCanChangeWhatItHasRead(t *testing.T) {
 	c.put("cy", "bob")
 	c.compact(0)
 	require.NoError(t, c.log.TruncateTo(4))
-	require.ErrorIs(t, checkPosition(t, c.log, 2, revision).Cause, seglog.ErrTombstoneExpired)
+	check := checkPosition(t, c.log, 2, revision)
+	require.Equal(t, seglog.ReadAgain, check.Advice)
+	require.ErrorIs(t, check.Cause, seglog.ErrTruncated)
+	require.NotErrorIs(t, check.Cause, seglog.ErrTombstoneExpired)
+	require.ErrorContains(t, check.Cause, "truncated after a compaction")
 }
 
 func TestAReaderThatBeganDuringAnErasureLearnsOfItAfterACrash(t *testing.T) {
@@ -290,7 +310,7 @@ func TestAPositionWithoutARevisionIsComparedWithTheBounds(t *testing.T) {
 	testkit.Plain(t, l, 5)
 	testkit.DeleteBefore(t, l, 2)
 	require.ErrorIs(t, checkPosition(t, l, 1, "").Cause, seglog.ErrOffsetOutOfRange)
-	require.NoError(t, checkPosition(t, l, 5, "no revision").Cause)
+	require.NoError(t, checkPosition(t, l, 5, "").Cause)
 	require.Equal(t, seglog.ReadAgain, checkPosition(t, l, 6, "").Advice)
 	require.NoError(t, l.Close())
 	_, err := l.CheckPosition(5, "")

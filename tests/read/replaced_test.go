@@ -54,7 +54,7 @@ func TestCompactionAndPackingReplaceNoRecord(t *testing.T) {
 			setModTime(t, l.Dir(), time.Microsecond)
 			reader := testkit.OpenBeside(t, l, seglog.Options{})
 			revision := reader.Revision(6)
-			ofVersion7 := strings.Join(strings.Fields(revision)[:5], " ")
+			ofVersion7 := strings.Join(strings.Fields(revisionOf090(t, l, 3, 6))[:5], " ")
 			appendKeys(t, l, "dgh", "ijk")
 			testkit.Roll(t, l)
 			require.NoError(t, rewrite(l))

@@ -58,7 +58,7 @@ func TestEveryErrorHasItsKafkaCode(t *testing.T) {
 		"ErrInvalidBatch":         {seglog.ErrInvalidBatch, 87, "INVALID_RECORD", false},
 	}
 	none := []string{"ErrCompactionAborted", "ErrIdentity", "ErrTruncated", "ErrUnexpectedOffset", "ErrCommitted", "ErrMoved", "ErrConflict", "ErrInvalidBackup", "ErrNoPoint", "ErrOffloaded", "ErrEraseRefused", "ErrNotALog", "ErrOption", "ErrUnconfirmed",
-		"ErrTombstoneExpired", "ErrErased", "ErrAborted", "ErrTransactionOpen"}
+		"ErrTombstoneExpired", "ErrInvalidRevision", "ErrErased", "ErrAborted", "ErrTransactionOpen"}
 	for name, row := range rows {
 		got := seglog.KafkaErrorOf(fmt.Errorf("append: %w", row.err))
 		require.Equal(t, seglog.KafkaError{Code: row.code, Name: row.name, Retriable: row.retriable}, got, name)

@@ -16,6 +16,7 @@ var (
 	ErrTruncated        = errors.New("log was truncated below the read position")
 	ErrRecreated        = fmt.Errorf("%w: the partition was deleted and created again", ErrOffsetOutOfRange)
 	ErrTombstoneExpired = errors.New("compaction has removed a tombstone before it was read")
+	ErrInvalidRevision  = errors.New("the text is no revision")
 	ErrErased           = errors.New("records were erased after they were read")
 	ErrOption           = errors.New("invalid option")
 	ErrNotALog          = errors.New("not a log directory")
@@ -75,6 +76,22 @@ func (e *GapError) Error() string {
 
 // Unwrap returns ErrNoRecord.
 func (e *GapError) Unwrap() error { return ErrNoRecord }
+
+// ErrCompactedAndCut takes the place of ErrTombstoneExpired if a log has lost the end of its compacted part. It matches
+// ErrTruncated.
+var ErrCompactedAndCut error = compactedAndCut{}
+
+type compactedAndCut struct{}
+
+func (compactedAndCut) Unwrap() error { return ErrTruncated }
+func (compactedAndCut) Error() string {
+	return "the log was truncated after a compaction, and has lost records that had replaced earlier ones of their keys"
+}
+
+// IsMissed reports whether a reader must read again because of what compaction has removed.
+func IsMissed(err error) bool {
+	return errors.Is(err, ErrTombstoneExpired) || errors.Is(err, ErrCompactedAndCut)
+}
 
 // TruncationError ends an iteration if a truncation removed records that the iteration had already
 // read. It matches ErrTruncated.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/fault"
 )
 
 // This file checks a cursor against a source that is a local log. Its functions do nothing for a cluster, which has no
@@ -56,6 +57,9 @@ func (cur *cursor) checkRevision(p *partition, has copied) error {
 				ErrDiverged, max(cut.TruncatedTo, p.bounds.Start))
 		case errors.Is(check.Cause, seglog.ErrTombstoneExpired) && !has.empty:
 			return expiredError{}
+		case errors.Is(check.Cause, fault.ErrCompactedAndCut) && !has.empty:
+			return fmt.Errorf("%w: the target may keep a value that the source lacks; to get rid of it, delete the topic in the target and copy it again: %w",
+				ErrOvertaken, fault.ErrCompactedAndCut)
 		case cut.TruncatedTo < position: // only records outside the range were replaced
 			position, renewed = cut.TruncatedTo, ""
 			cur.Next = position

@@ -10,6 +10,8 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
+	"math/rand/v2"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -34,6 +36,10 @@ type Dir struct {
 	Findings       Findings
 	Points         resume.Files // guarded by the log's append lock
 	End            EndWriter
+	// CopyOf, if not nil, is the manifest of the log from which this new directory gets its records.
+	CopyOf *manifest.Manifest
+	// OpenID is random, and above 0.
+	OpenID int64
 	// Ships says that a remote store may have a copy of the log. Thorough makes Check find every hole,
 	// also in a log that is only read and has no manifest, or that needs recovery. Set both before Survey.
 	Ships, Thorough bool
@@ -68,6 +74,9 @@ type Dir struct {
 	manifestChanged int64
 	// brokerCleaned says that a broker has compacted the log since seglog last wrote it.
 	brokerCleaned bool
+
+	topicID atomic.Pointer[checkpoint.UUID] // nil until it is read
+	lineage atomic.Pointer[cachedLineage]
 
 	found  foundEnd
 	broker *brokerEnd // caches brokersEnd
@@ -161,7 +170,7 @@ const (
 
 // New returns the directory at path. It reads and changes nothing.
 func New(fsys vfs.FS, path string, readOnly bool) *Dir {
-	d := &Dir{FS: fsys, Path: path, readOnly: readOnly}
+	d := &Dir{FS: fsys, Path: path, readOnly: readOnly, OpenID: 1 + rand.Int64N(math.MaxInt32)}
 	d.Points = resume.Files{FS: fsys, Dir: path, CheckPath: d.CheckPath}
 	d.stateFiles = checkpoint.StateFiles{FS: fsys, Dir: path}
 	d.manifest.FS, d.manifest.Path = fsys, filepath.Join(path, layout.ManifestName)

@@ -14,6 +14,7 @@ import (
 func (d *Dir) Survey(known ...int64) (found Segments, err error) {
 	if d.readOnly {
 		err = d.checkExists()
+		d.TopicID()
 	}
 	if err == nil {
 		err = d.ReadState()
@@ -196,6 +197,7 @@ func (d *Dir) Adopt(later *Dir) {
 	defer d.mu.Unlock()
 	d.lastWriter = later.lastWriter
 	d.manifest.Adopt(&later.manifest)
+	d.topicID.Store(later.topicID.Load())
 	d.setState(later.State)
 }
 

@@ -40,8 +40,16 @@ func (d *Dir) rebuild(s Segments) error {
 	} else {
 		missing = slices.Insert(missing, 0, manifest.Range{First: st.LogStartOffset, Next: first})
 	}
-	number, isNew := max(old.Number, st.Manifest)+1, d.isNew(s)
-	edits := []manifest.Edit{manifest.Begin(number, !isNew), manifest.Start(st.LogStartOffset, st.Offloaded)}
+	number, below := max(old.Number, st.Manifest)+1, max(st.KnownGaps, st.FirstDirty, st.Joined)
+	if d.CopyOf != nil { // what the copy lacks is a change after those of its source
+		below = max(below, st.LogStartOffset)
+		number = max(number, d.CopyOf.Number+min(below, 1))
+	}
+	edits := []manifest.Edit{manifest.Begin(number, false)}
+	if !d.isNew(s) { // the state of a copy names no manifest
+		edits = cmp.Or(d.CopyOf, old).Succeed(number, st.Truncations, st.Manifest == 0 && !d.brokerHadIt)
+	}
+	edits = append(edits, manifest.Start(st.LogStartOffset, st.Offloaded))
 	change := func(kind manifest.Op, from, to int64) {
 		edits = append(edits, manifest.Edit{Op: kind, Args: manifest.Args{number, from, to}})
 	}
@@ -51,7 +59,7 @@ func (d *Dir) rebuild(s Segments) error {
 	if st.Truncations > 0 {
 		change(manifest.Truncated, st.TruncatedTo, st.Truncations)
 	}
-	if below := max(st.KnownGaps, st.FirstDirty, st.Joined); below > 0 && d.Ships && !d.brokerHadIt {
+	if below > 0 && d.Ships && !d.brokerHadIt {
 		change(manifest.Lost, manifest.Anywhere, below)
 	} else if below > 0 {
 		change(manifest.Rewritten, 0, below)

@@ -2,7 +2,6 @@ package reading
 
 import (
 	"context"
-	"errors"
 
 	"github.com/seglog/seglog/internal/base/fault"
 )
@@ -30,7 +29,7 @@ func (t *tombstoneWatch) readsIn(v *View) {
 	}
 }
 
-// check returns fault.ErrTombstoneExpired if a reader that ends at the offset `to` may lack a tombstone. Call it after a
+// check returns View.Missed if a reader that ends at the offset `to` may lack a tombstone. Call it after a
 // read: a view shows an expiry before it has the segment without that tombstone. The caller holds no segment.
 func (t *tombstoneWatch) check(ctx context.Context, l *Reader, to int64) error {
 	if !t.yielded {
@@ -45,7 +44,7 @@ func (t *tombstoneWatch) check(ctx context.Context, l *Reader, to int64) error {
 		return nil
 	}
 	if v.Expired <= to {
-		return fault.ErrTombstoneExpired
+		return v.Missed
 	}
 	// The log records only the highest tombstone that has expired. A lower one would have left a gap.
 	if now := (intactRange{v.Expired, v.Swaps, to}); now != t.intact {
@@ -54,7 +53,7 @@ func (t *tombstoneWatch) check(ctx context.Context, l *Reader, to int64) error {
 			return err
 		}
 		if n < to-from {
-			return fault.ErrTombstoneExpired
+			return v.Missed
 		}
 		t.intact = now
 	}
@@ -74,14 +73,14 @@ func (w *walk) checkTombstones(err error) error {
 	return err
 }
 
-// CheckLastOfKey returns fault.ErrTombstoneExpired if a search by key may lack a tombstone. The search has begun in the
+// CheckLastOfKey returns View.Missed if a search by key may lack a tombstone. The search has begun in the
 // view `began`, and has ended at the offset `to`. The last record that it has yielded is a value at the offset `last`.
 func (l *Reader) CheckLastOfKey(ctx context.Context, began *View, last, to int64) error {
 	var t tombstoneWatch
 	t.readsIn(began)
 	t.yielded, t.from = true, max(last+1, l.logStart())
 	missed := t.check(ctx, l, to)
-	if errors.Is(missed, fault.ErrTombstoneExpired) {
+	if fault.IsMissed(missed) {
 		if _, _, err := l.Get(last, nil, false); err == nil { // compaction removes a value before its tombstone
 			return nil
 		}

@@ -24,6 +24,8 @@ type View struct {
 	Undecided  []replay.Undecided // only in a read-only log that has lost or damaged batches
 	// Expired is checkpoint.State.Expired, and Harmless the offset below which a reader that begins now needs no tombstone.
 	Expired, Harmless int64
+	// Missed is the error of a reader that needs a record below Expired.
+	Missed error
 	// PastEnd means that the active segment of a read-only log has offsets past the end that its writer recorded at
 	// its close. Readers then check that segment against the log end, as they check a sealed one against the next.
 	PastEnd bool

@@ -1,9 +1,12 @@
 package revisions
 
 import (
-	"fmt"
+	"math/rand/v2"
+	"slices"
 
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/manifest"
 )
 
 // Checked is a log in which positions are checked.
@@ -24,54 +27,73 @@ type Checked interface {
 
 // Revision is what a reader knew of a log when it was at a position. The package comment describes its text.
 type Revision struct {
-	id, truncations int64
-	last            sample
-	epoch           int32
-	position, next  int64
-	harmless        int64 // the reader has no value that a tombstone below this offset deletes
-	erasures        int64
-	writer          int64 // of the offset before the position, or 0
+	log         Identity
+	truncations int64
+	read, end   mark  // at the position, and at the log end
+	next        int64 // the offsets from the position up to here have no committed record
+	harmless    int64 // the reader has no value that a tombstone below this offset deletes
+	clean       int64 // compaction may have removed records before the reader got them, for newer ones below this offset
+	cut         int64 // checkpoint.State.ExpiredByCut
+	erasures    int64
 }
 
-// unknown is the position of a revision from before release 0.10.0.
+// unknown stands for a number that a revision does not have.
 const unknown = -1
-
-const revisionFormat = "%d %d %d %d %d %d %d %d %d %d %d %d %d"
-
-func (r Revision) String() string {
-	return fmt.Sprintf(revisionFormat, r.id, r.truncations, r.last.offset, r.last.batch, r.epoch,
-		r.last.record, r.last.first, r.last.count, r.position, r.next, r.harmless, r.erasures, r.writer)
-}
-
-// Parse accepts the texts of all releases.
-func Parse(text string) (r Revision, ok bool) {
-	fields, _ := fmt.Sscanf(text, revisionFormat, &r.id, &r.truncations, &r.last.offset, &r.last.batch, &r.epoch,
-		&r.last.record, &r.last.first, &r.last.count, &r.position, &r.next, &r.harmless, &r.erasures, &r.writer)
-	if r.last.offset == 0 && r.last.count == 0 {
-		r.last.record, r.last.count = r.last.batch, 1
-	}
-	if fields < 9 {
-		r.position = unknown
-	}
-	return r, fields >= 5
-}
 
 // Begin returns the revision of a reader that has read nothing. Compaction has left one record of each key below the
 // first dirty offset, so that reader will see no value that a tombstone there deletes.
 func Begin(l Checked) Revision {
-	id, _ := l.Stored()
+	r := begin(l)
+	r.read = mark{next: l.Start(), last: sample{offset: -1}, epoch: unknown, writer: manifest.Writer{ID: unknown}}
+	return r
+}
+
+// begin returns a revision without a position.
+func begin(l Checked) Revision {
 	st := l.Reflected()
-	r := Revision{id: id, truncations: l.Truncations(), harmless: Harmless(st), erasures: st.Erasures}
-	r.last.offset, r.epoch, r.position = -1, -1, l.Start()
+	r := Revision{log: l.Identity(), truncations: l.Truncations(), harmless: Harmless(st), cut: st.ExpiredByCut, erasures: st.Erasures}
+	r.clean = thinnedBelow(st, l.Manifest())
+	if r.log.Origin != 0 || r.log.Topic != 0 {
+		r.log.Open = 0
+	}
+	r.end = markAt(l, l.End())
 	return r
 }
 
 // Harmless returns the offset below which a reader that begins now needs no tombstone.
 func Harmless(st checkpoint.State) int64 { return max(st.FirstDirty, st.Expired) }
 
+// thinnedBelow returns the offset below which records may have replaced others in a compaction.
+func thinnedBelow(st checkpoint.State, m *manifest.Manifest) int64 {
+	if !slices.ContainsFunc(m.Changes, func(c manifest.Change) bool { return c.Kind == manifest.Rewritten || c.Kind == manifest.Lost }) {
+		return st.Expired
+	}
+	return Harmless(st)
+}
+
+// Truncate changes the state of a log that is truncated at an offset. If compaction has removed records in favor of
+// those from there on, a reader may have a value that the log has lost, or may never get one that has replaced it.
+func Truncate(st *checkpoint.State, m *manifest.Manifest, offset int64) {
+	if offset < thinnedBelow(*st, m) {
+		st.Expired, st.ExpiredByCut = offset, 1+rand.Int64N(maxCutID)
+	}
+	st.FirstDirty = min(st.FirstDirty, offset)
+}
+
+// maxCutID leaves room in seglog.state.
+const maxCutID = 999_999
+
+// Missed returns the cause for a reader that has not reached checkpoint.State.Expired.
+func Missed(st checkpoint.State) error {
+	if st.ExpiredByCut != 0 {
+		return fault.ErrCompactedAndCut
+	}
+	return fault.ErrTombstoneExpired
+}
+
 // Of returns the revision of a reader that has read the log as it is now, up to a position.
 func Of(l Checked, position int64) Revision {
-	r := Begin(l)
+	r := begin(l)
 	if position > 0 { // it may have begun before the last compaction
 		r.harmless = l.Reflected().Expired
 	}
@@ -79,18 +101,15 @@ func Of(l Checked, position int64) Revision {
 }
 
 func (r Revision) at(l Checked, position int64) Revision {
-	last, ok := sampleAt(l, position-1, 0)
-	if !ok {
-		last.offset = -1
+	r.read, r.next = r.end, l.NextRecord(position)
+	if position != r.end.next {
+		r.read = markAt(l, position)
 	}
-	_, m := l.Stored()
-	r.last, r.epoch, r.writer = last, l.LeaderEpochAt(position-1), m.WriterOf(position-1)
-	r.position, r.next = position, l.NextRecord(position)
 	return r
 }
 
 // Position returns the offset at which the revision was taken.
-func (r Revision) Position() int64 { return r.position }
+func (r Revision) Position() int64 { return r.read.next }
 
 // Changes is what has happened to a log since a revision, as far as it concerns a reader at a position.
 type Changes struct {
@@ -100,8 +119,8 @@ type Changes struct {
 	Recreated bool
 	// Deleted says that records which the reader has yet to read are below the log start.
 	Deleted bool
-	// Expired says that compaction has removed a tombstone which the reader may need.
-	Expired bool
+	// Missed is nil unless the reader may have other values than the log, because of what compaction has removed.
+	Missed error
 	// Erased says that the reader may have a record which has been erased.
 	Erased bool
 	// Start and End are the bounds of the log. Unread is the first offset in it that the reader has yet to read.
@@ -112,30 +131,38 @@ type Changes struct {
 
 // Check compares a log with the revision `was`. The reader has read on from there to `position`.
 func Check(l Checked, position int64, was Revision) Changes {
-	if was.position == unknown {
-		was.position = position
+	if was.read.next == unknown {
+		was.read.next = position
 	}
-	now := Begin(l).at(l, position) // first, so that the next check finds what changes during this one
+	now := begin(l).at(l, position) // first, so that the next check finds what changes during this one
 	c := Changes{End: l.End()}
 	c.Kept, c.Recreated = was.replaced(l, position, c.End)
-	if c.Kept > 0 && c.Kept <= c.End && now.truncations != was.truncations { // a removed marker opens its transaction again
-		c.Kept = l.StableAt(c.Kept)
+	if pending := now.truncations == was.truncations && l.Manifest().Truncations > now.truncations; !pending {
+		c.Kept = decided(l, c.Kept, c.End)
 	}
 	st := l.Latest()
 	c.Start = l.Start()
 	from := min(position, c.Kept)
-	if position == was.position {
+	if position == was.read.next {
 		c.Deleted = min(max(position, was.next), c.Kept) < c.Start
 	} else {
 		c.Deleted = from < c.Start
 	}
 	if from > 0 {
-		now.harmless = min(was.harmless, c.Kept)
-		c.Expired = misses(st.Expired, min(from, was.position), now.harmless)
+		now.harmless = min(was.harmless, c.Kept, now.harmless) // a restored log may be less compacted
+		now.clean = was.clean
+		if thinned := thinnedBelow(st, l.Manifest()); was.read.next < min(position, thinned) {
+			now.clean = max(now.clean, thinned)
+		}
+		// Only one of the reader's log and this one may have the records that such a truncation has lost.
+		otherCut := st.ExpiredByCut != was.cut && (st.ExpiredByCut != 0 || now.truncations < was.truncations)
+		switch {
+		case c.Kept < was.clean, otherCut:
+			c.Missed = fault.ErrCompactedAndCut
+		case misses(st.Expired, min(from, was.read.next), now.harmless):
+			c.Missed = Missed(st)
+		}
 		c.Erased = from > st.ErasedSince(was.erasures)
-	}
-	if c.Expired {
-		now.harmless = st.Expired
 	}
 	c.Unread = max(from, c.Start)
 	if c.Unread != position {
@@ -148,30 +175,35 @@ func Check(l Checked, position int64, was Revision) Changes {
 // misses reports whether a reader at a position may need a tombstone that has expired.
 func misses(expired, position, harmless int64) bool { return expired > max(position, harmless) }
 
-// ReplacedSince returns Changes.Kept and Changes.Recreated for the position of a revision.
-func ReplacedSince(l Log, was Revision) (offset int64, recreated bool) {
-	if was.position == unknown {
-		was.position = was.last.offset + 1
+// decided lowers an offset from which records were replaced to the first transaction that has lost its marker.
+func decided(l Checked, kept, end int64) int64 {
+	if kept == 0 || kept > end {
+		return kept
 	}
-	return was.replaced(l, was.position, l.End())
+	return l.StableAt(kept)
 }
 
-// replaced takes the log end from before its call, because a truncation is recorded before the end moves.
+// ReplacedSince returns Changes.Kept and Changes.Recreated for the position of a revision.
+func ReplacedSince(l Log, was Revision) (offset int64, recreated bool) {
+	if was.read.next == unknown {
+		was.read.next = was.read.last.offset + 1
+	}
+	return was.replaced(l, was.read.next, l.End())
+}
+
+// replaced takes the log end from before its call; see comparison.
 func (r Revision) replaced(l Log, position, end int64) (kept int64, recreated bool) {
-	if replaces(l, r.id) {
+	id := l.Identity()
+	same, other := id.compare(r.log)
+	if other {
 		return 0, true
 	}
-	changed, confirmed := Samples{r.last}.compare(l)
-	kept = cutAfter(l, r.truncations, confirmed >= 0 && l.LeaderEpochAt(confirmed) == r.epoch)
-	if next, found := l.EpochAfter(r.epoch); found && next < min(r.position, position) { // a loss, a restore, or a broker's truncation
-		kept = min(kept, next)
+	c := comparison{l, end, r.truncations, same, id.Manifest != 0 && id.Manifest == r.log.Manifest}
+	kept = c.keptOf(r.read)
+	if r.read.next < min(kept, r.end.next) { // what the reader has depends on later markers, tombstones and compactions
+		kept = min(kept, max(c.keptOf(r.end), r.read.next))
 	}
-	if _, m := l.Stored(); confirmed < 0 && r.writer != 0 { // the record is gone, so ask who has written it
-		if now := m.WriterOf(r.position - 1); now != 0 && now != r.writer {
-			changed = r.position - 1
-		}
-	}
-	if changed < min(kept, position) || end < min(kept, position) { // an older copy, or another log
+	if end < min(kept, position) {
 		return 0, false
 	}
 	return kept, false

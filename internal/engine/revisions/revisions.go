@@ -12,8 +12,8 @@ const Unchanged = math.MaxInt64
 
 // Log is a log whose records are compared with earlier ones.
 type Log interface {
-	// Stored returns the manifest, and the id in its file. The id is 0 if there is no valid file.
-	Stored() (id int64, m *manifest.Manifest)
+	Identity() Identity
+	Manifest() *manifest.Manifest
 	// Truncations returns the number of the recorded truncations that the segments reflect.
 	Truncations() int64
 	LocalSegments() *segmentset.Set
@@ -41,7 +41,7 @@ func (s Samples) FindCut(old Log, reopen func() (Reopened, error)) (int64, error
 	}
 	seen := old.Truncations()
 	changed, confirmed := s.compare(fresh)
-	recorded := func() int64 { return cutAfter(fresh, seen, confirmed == old.End()-1) }
+	recorded := func() int64 { return cutAfter(fresh.Manifest(), seen, confirmed == old.End()-1) }
 	if changed < recorded() {
 		// The cause may be a truncation that began after fresh read the manifest.
 		fresh, err = reopen()
@@ -53,25 +53,25 @@ func (s Samples) FindCut(old Log, reopen func() (Reopened, error)) (int64, error
 		}
 	}
 	start := min(old.Start(), fresh.Start())
-	unexplained := changed < min(recorded(), fresh.Cut) // a loss, or an older copy
-	if oldID, _ := old.Stored(); unexplained || replaces(fresh, oldID) {
+	if changed < min(recorded(), fresh.Cut) { // a loss, or an older copy
+		return start, nil
+	}
+	if fresh.differs(old, min(recorded(), fresh.Cut, old.End()), confirmed) {
 		return start, nil
 	}
 	return max(recorded(), start), nil // a full truncation is recorded with the offset 0
 }
 
-// replaces reports whether l was created in the place of the log with this manifest id.
-func replaces(l Log, id int64) bool {
-	own, m := l.Stored()
-	return id != 0 && own != 0 && id != own && !m.Rebuilt
-}
-
-// cutAfter returns the lowest offset of the truncations after the first n, or Unchanged. If a sample has confirmed
-// the last record that was read, the truncations whose offsets are lost do not count.
-func cutAfter(l Log, n int64, confirmed bool) int64 {
-	_, m := l.Stored()
-	if confirmed {
-		n = max(n, m.Inexact)
+// differs reports whether the files are another log than `old`, or have another history below the offset `kept`.
+// The argument `confirmed` is the offset of a record that both have, or -1.
+func (fresh Reopened) differs(old Log, kept, confirmed int64) bool {
+	was := old.Identity()
+	same, other := fresh.Identity().compare(was)
+	if other || kept <= 0 || confirmed == kept-1 {
+		return other
 	}
-	return m.Cuts.Since(n)
+	k := mark{next: kept, epoch: int64(old.LeaderEpochAt(kept - 1)), writer: old.Manifest().WriterOf(kept - 1)}
+	contradicts, confirms := k.contradicts(fresh, fresh.Manifest())
+	identified := was.Origin != 0 && fresh.Identity().Origin != 0
+	return contradicts || identified && !same && !confirms
 }

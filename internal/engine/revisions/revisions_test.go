@@ -1,12 +1,14 @@
 package revisions_test
 
 import (
+	"math"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog/internal/base/cuts"
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/files/checkpoint"
@@ -20,7 +22,7 @@ import (
 type files struct {
 	values    string // one letter for each record, from the offset `start` on
 	start     int64
-	id        int64
+	id, topic int64
 	rebuilt   bool
 	cuts      []int64 // the offsets of the recorded truncations
 	inexact   int64
@@ -52,17 +54,22 @@ func open(t *testing.T, f files) *log {
 	return l
 }
 
-func (l *log) Stored() (int64, *manifest.Manifest) { return l.id, &l.manifest }
-func (l *log) Truncations() int64                  { return l.manifest.Truncations }
-func (l *log) LocalSegments() *segmentset.Set      { return l.set }
-func (l *log) Start() int64                        { return l.start }
-func (l *log) End() int64                          { return l.start + int64(len(l.values)) }
-func (l *log) EpochAfter(int32) (int64, bool)      { return l.nextEpoch, l.nextEpoch > 0 }
-func (l *log) Reflected() checkpoint.State         { return checkpoint.State{} }
-func (l *log) Latest() checkpoint.State            { return checkpoint.State{} }
-func (l *log) Expired() int64                      { return 0 }
-func (l *log) Harmless() int64                     { return 0 }
-func (l *log) NextRecord(position int64) int64     { return position }
+func (l *log) Identity() revisions.Identity {
+	origin, created := l.manifest.Origin(l.id)
+	return revisions.Identity{Origin: origin, Created: created, Manifest: l.id, Topic: l.topic}
+}
+
+func (l *log) Manifest() *manifest.Manifest    { return &l.manifest }
+func (l *log) Truncations() int64              { return l.manifest.Truncations }
+func (l *log) LocalSegments() *segmentset.Set  { return l.set }
+func (l *log) Start() int64                    { return l.start }
+func (l *log) End() int64                      { return l.start + int64(len(l.values)) }
+func (l *log) EpochAfter(int32) (int64, bool)  { return l.nextEpoch, l.nextEpoch > 0 }
+func (l *log) Reflected() checkpoint.State     { return checkpoint.State{} }
+func (l *log) Latest() checkpoint.State        { return checkpoint.State{} }
+func (l *log) Expired() int64                  { return 0 }
+func (l *log) Harmless() int64                 { return 0 }
+func (l *log) NextRecord(position int64) int64 { return position }
 
 func (l *log) StableAt(end int64) int64 { return end }
 
@@ -76,7 +83,7 @@ func (l *log) LeaderEpochAt(offset int64) int32 {
 const unchanged int64 = revisions.Unchanged
 
 func TestWhatHasBeenReplaced(t *testing.T) {
-	read := files{values: "abcdef", id: 1}
+	read := files{values: "abcdef", id: 1, topic: 7}
 	for _, tt := range []struct {
 		name string
 		now  files
@@ -97,6 +104,9 @@ func TestWhatHasBeenReplaced(t *testing.T) {
 		{"another log with the same records", files{values: "abcdef", id: 2}, 0, 0, true},
 		{"a rebuilt manifest", files{values: "abcdef", id: 2, rebuilt: true}, unchanged, unchanged, false},
 		{"a lost manifest", files{values: "abcdef"}, unchanged, unchanged, false},
+		{"a rebuilt manifest, and none of the records", files{values: "gh", start: 6, id: 2, rebuilt: true}, 0, 0, false},
+		{"the same with the topic id", files{values: "gh", start: 6, id: 2, rebuilt: true, topic: 7}, unchanged, unchanged, false},
+		{"another topic id", files{values: "gh", start: 6, topic: 8}, 0, 0, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			old, now := open(t, read), open(t, tt.now)
@@ -135,15 +145,40 @@ func TestARefreshDuringATruncation(t *testing.T) {
 	}
 }
 
-func TestTextsOfOtherVersions(t *testing.T) {
-	fields := strings.Fields(revisions.Of(open(t, files{values: "abcdef", id: 1}), 6).String())
-	require.Len(t, fields, 13)
-	replaced := open(t, files{values: "abcdeX", id: 1})
-	for n, want := range map[int]int64{0: unchanged, 4: unchanged, 5: 0, 8: 0, 12: 0} { // 0.7.0 wrote five numbers, and 0.9.0 eight
-		offset := unchanged
-		if was, ok := revisions.Parse(strings.Join(fields[:n], " ")); ok {
-			offset, _ = revisions.ReplacedSince(replaced, was)
+// These texts are for the position 6 in "abcdef". Programs have stored such texts, so they never change.
+var storedTexts = map[string]string{
+	"0.7.0":  "1 0 5 4017081418 0",
+	"0.9.0":  "1 0 5 4017081418 0 4017081418 5 1",
+	"0.10.1": "1 0 5 4017081418 0 4017081418 5 1 6 6 0 0 0",
+	"0.11.0": "r1AgAAAAAAAAAADAAAAAqUsf72HQACAACIKyGc",
+}
+
+func TestTextsOfAllReleases(t *testing.T) {
+	require.Equal(t, storedTexts["0.11.0"], revisions.Of(open(t, files{values: "abcdef", id: 1}), 6).String())
+	for release, text := range storedTexts {
+		was, err := revisions.Parse(text)
+		require.NoError(t, err, release)
+		for values, want := range map[string]int64{"abcdefg": unchanged, "abcdeX": 0} {
+			offset, _ := revisions.ReplacedSince(open(t, files{values: values, id: 1}), was)
+			require.Equal(t, want, offset, "%s in %s", release, values)
 		}
-		require.Equal(t, want, offset, "%d numbers", n)
+	}
+}
+
+func TestAChangedTextIsNoRevision(t *testing.T) {
+	text := revisions.Of(open(t, files{values: "abcdef", id: math.MaxInt64, topic: 7}), 3).String()
+	require.Regexp(t, `^r1[\w-]{20,80}$`, text)
+	was, err := revisions.Parse(" " + text + "\r\n")
+	require.NoError(t, err)
+	require.Equal(t, text, was.String())
+
+	old := storedTexts["0.10.1"]
+	changed := []string{" ", `"` + text + `"`, text + "A", text + " " + text, "r2" + text[2:], strings.ToLower(text), `"` + old + `"`, old + " 0", "1", "0 6"}
+	for i := range text {
+		changed = append(changed, text[:i], text[:i]+string(text[i]^1)+text[i+1:])
+	}
+	for _, text := range changed {
+		_, err := revisions.Parse(text)
+		require.ErrorIs(t, err, fault.ErrInvalidRevision, "%q", text)
 	}
 }

@@ -96,7 +96,8 @@ func (r Running) WithRecords() Running {
 	return r
 }
 
-// Update is what has changed since a Running revision. Its fields mean what those of Changes do.
+// Update is what has changed since a Running revision. Its fields mean what those of Changes do. Expired says that
+// Changes.Missed is set.
 type Update struct {
 	Kept               int64
 	Recreated, Expired bool
@@ -146,15 +147,22 @@ type Stored struct {
 func (r Running) Resume(p Partition, s Stored) Update {
 	u := Update{Kept: Unchanged, Recreated: otherTopic(s.TopicID, p.TopicID), Now: r}
 	l := p.Log
-	if was, ok := Parse(s.Text); ok {
-		if was.position == unknown {
-			was.position = s.Position
+	if truncations, harmless, ok := parseShort(s.Text); ok {
+		u.Now = r.stored(l, min(harmless, cutAfter(l.Manifest(), truncations, false)))
+	} else if was, err := Parse(s.Text); err == nil {
+		if was.read.next == unknown {
+			was.read.next = s.Position
 		}
-		kept, recreated := was.replaced(l, s.Position, l.End())
+		end := l.End()
+		kept, recreated := was.replaced(l, s.Position, end)
+		kept = decided(l, kept, end)
+		if kept < was.clean && was.log.Manifest != l.Identity().Manifest { // a restored log has records that the reader never got
+			kept = 0
+		}
 		u.Kept, u.Recreated = max(kept, l.Start()), u.Recreated || recreated
 		u.Now = r.stored(l, min(was.harmless, kept))
-	} else if truncations, harmless, ok := parseShort(s.Text); ok {
-		u.Now = r.stored(l, min(harmless, cutAfter(l, truncations, false)))
+	} else if s.Text != "" { // nothing confirms the position
+		u.Kept = l.Start()
 	}
 	// This is what a consumer of Kafka has the broker do (KIP-320). A log that merely ends below the position does not
 	// show where it was cut, so there the position is out of range.
@@ -167,7 +175,7 @@ func (r Running) Resume(p Partition, s Stored) Update {
 	return u
 }
 
-// blankText is the number 11 of a text, if its reader has had no record.
+// blankText is the number 7 of a text, if its reader has had no record.
 const blankText = -1
 
 func (r Running) stored(l Checked, harmless int64) Running {
@@ -178,7 +186,7 @@ func (r Running) stored(l Checked, harmless int64) Running {
 	return r
 }
 
-// harmlessText returns the number 11 of the text for a position.
+// harmlessText returns the number 7 of the text for a position.
 func (r Running) harmlessText(p Partition, position int64) int64 {
 	r = r.Check(p, position).Now
 	if r.harmless == unknown || r.blank {

@@ -18,11 +18,10 @@ import (
 // neither does the checksum of other records than before.
 type sample struct {
 	offset int64
-	record uint32
+	record int64
 	// batch covers the records of the batch up to the offset, so a later split does not change it. There are
 	// `count` of them, from the offset `first` on. The count is 0 if only this checksum is known.
-	batch        uint32
-	first, count int64
+	batch, first, count int64
 }
 
 // Samples are what a read-only log remembers of its records from one refresh to the next, in the order of their offsets.
@@ -30,7 +29,7 @@ type Samples []sample
 
 // TakeSamples samples the first offset that the latest truncation may have yet to remove, and the log's last offset.
 func TakeSamples(l Log) (samples Samples) {
-	_, m := l.Stored()
+	m := l.Manifest()
 	first := max(m.Cuts.Last().Offset, l.LocalSegments().First().Base())
 	last := l.End() - 1
 	if m.Truncations == 0 {
@@ -66,7 +65,7 @@ func (s Samples) compare(l Log) (changed, confirmed int64) {
 
 // mayBeRewritten reports whether compaction, packing or a repair has ever changed the segment with an offset.
 func mayBeRewritten(l Log, offset int64) bool {
-	_, m := l.Stored()
+	m := l.Manifest()
 	covers := func(r manifest.Range) bool { return r.First <= offset && offset < r.Next }
 	return slices.ContainsFunc(m.Ranges(manifest.Rewritten), covers) || slices.ContainsFunc(m.Ranges(manifest.Lost), covers)
 }
@@ -104,9 +103,9 @@ func sampleAt(l Log, offset, from int64) (_ sample, ok bool) {
 		}
 		s.count++
 		covered = appendSampled(covered[:0], r)
-		s.batch = crc32.Update(s.batch, crc32.IEEETable, covered)
+		s.batch = int64(crc32.Update(uint32(s.batch), crc32.IEEETable, covered))
 		if r.Offset == offset {
-			s.record = crc32.ChecksumIEEE(covered)
+			s.record = int64(crc32.ChecksumIEEE(covered))
 			return s, true
 		}
 	}

@@ -258,7 +258,7 @@ func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
 func (c *compactRun) replace(ctx context.Context, g compaction.Group) error {
 	var tellReaders func(*checkpoint.State)
 	if g.Expired > c.files.StateNow().Expired {
-		tellReaders = func(st *checkpoint.State) { st.Expired = g.Expired }
+		tellReaders = func(st *checkpoint.State) { st.Expired, st.ExpiredByCut = g.Expired, 0 }
 	}
 	if err := c.swap(ctx, c.view.Generation, g, tellReaders); err != nil {
 		return err

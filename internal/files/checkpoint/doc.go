@@ -70,6 +70,7 @@
 //	erased-from         since 0.10.0: that erasure concerns only readers that have passed this offset
 //	expired-offset      since 0.10.0: the offset after the highest tombstone that compaction has removed.
 //	                    It rises before the swap, and to the offset of a truncation in the compacted part.
+//	expired-cut         since 0.11.0: a random id, if such a truncation has set expired-offset
 //	high-watermark      since 0.10.0: that of a replicated log without a Dir. It falls before the log
 //	                    uses an offset again, and rises up to five seconds late.
 //	lost-from, lost-to  since 0.10.0: a gap among these offsets is a loss. A restore writes them for a log

@@ -40,6 +40,7 @@ const (
 	keyHighWatermark  = "high-watermark"
 	keyTimedAbove     = "timed-above"
 	keyExpired        = "expired-offset"
+	keyExpiredByCut   = "expired-cut"
 	keyLostFrom       = "lost-from"
 	keyLostTo         = "lost-to"
 	keySequence       = "sequence"
@@ -82,7 +83,8 @@ type State struct {
 	// FirstDirty is the offset below which the log was compacted; 0 if it never was.
 	FirstDirty int64
 	// Expired is the offset after the highest tombstone that compaction has removed. A release before 0.10.0 drops it.
-	Expired int64
+	// ExpiredByCut is 0, or a random id of the truncation in the compacted part whose offset Expired is instead.
+	Expired, ExpiredByCut int64
 	// KnownGaps is the offset below which there may be gaps between segments that are not data loss. It
 	// matters only if the manifest must be rebuilt.
 	KnownGaps int64
@@ -244,7 +246,7 @@ func knownStateKey(key string) bool {
 		keyOffloaded, keyTruncations, keyTruncatedTo, keyManifest, keyEpochs, keyDurableEnd,
 		keyForeignEpoch, keyAutomaticEnd, keyRelabeling, keyEpochZeroEnd,
 		keyCompact, keyCompactLag, keyTombstones, keySegmentFiles, keyErasures, keyErasedAfter, keyErasedFrom, keyExpired,
-		keyHighWatermark, keyTimedAbove, keyLostFrom, keyLostTo,
+		keyExpiredByCut, keyHighWatermark, keyTimedAbove, keyLostFrom, keyLostTo,
 		keyCleanEndOffset, keyCleanSegment, keyCleanSize, keyCleanCRC, keySequence:
 		return true
 	}
@@ -286,6 +288,7 @@ func stateOf(values map[string]int64) (State, error) {
 		HighWatermark:  values[keyHighWatermark],
 		TimedAbove:     values[keyTimedAbove],
 		Expired:        values[keyExpired],
+		ExpiredByCut:   values[keyExpiredByCut],
 		Sequence:       values[keySequence],
 		Marks: EpochMarks{
 			Foreign:      int32(min(values[keyForeignEpoch], math.MaxInt32)),
@@ -369,6 +372,7 @@ func AppendState(dst []byte, s State) []byte {
 	addUnlessZero(keyErasedAfter, s.ErasedAfter)
 	addUnlessZero(keyErasedFrom, s.ErasedFrom)
 	addUnlessZero(keyExpired, s.Expired)
+	addUnlessZero(keyExpiredByCut, s.ExpiredByCut)
 	addUnlessZero(keyTimedAbove, s.TimedAbove)
 	addUnlessZero(keyHighWatermark, s.HighWatermark)
 	addUnlessZero(keyDurableEnd, s.DurableEnd)
@@ -398,8 +402,8 @@ func AppendState(dst []byte, s State) []byte {
 		s.SegmentFiles = false
 		return AppendState(dst, s)
 	}
-	if padding < 0 && (s.Erasures != 0 || s.Expired != 0 || s.HighWatermark != 0) {
-		s.Erasures, s.Expired, s.HighWatermark = 0, 0, 0
+	if padding < 0 && (s.Erasures != 0 || s.Expired != 0 || s.ExpiredByCut != 0 || s.HighWatermark != 0) {
+		s.Erasures, s.Expired, s.ExpiredByCut, s.HighWatermark = 0, 0, 0, 0
 		return AppendState(dst, s)
 	}
 	if padding < 0 && (s.Epochs != 0 || s.Marks != EpochMarks{}) {

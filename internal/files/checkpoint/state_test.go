@@ -83,7 +83,7 @@ func TestStateFileIsAsDocumented(t *testing.T) {
 // What is written in place has to have one size, whatever is in it.
 func TestEachStateFillsASector(t *testing.T) {
 	most := State{math.MaxInt64, math.MaxInt64, true, math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64,
-		math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64, true, math.MaxInt64, math.MaxInt64, math.MaxInt64, EpochsBySource,
+		math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64, true, math.MaxInt64, math.MaxInt64, math.MaxInt64, EpochsBySource,
 		EpochMarks{math.MaxInt32, math.MaxInt64, true, math.MaxInt64},
 		Compaction{PolicyCompactDelete, math.MaxInt64, math.MaxInt64}, true, math.MaxInt64, math.MaxInt64, math.MaxInt64,
 		&CleanClose{math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxUint32}, math.MaxInt64}

@@ -19,7 +19,7 @@
 // applies the lines before the first damaged one. If it meets an unknown word, it has no valid manifest.
 //
 //	log ID NUMBER REBUILT SHIPPED   Begins the manifest. The id is random. The numbers are those of
-//	                                Manifest.
+//	                                Manifest. Two more may follow; see "The lineage".
 //	start OFFSET OFFLOADED          The local segments below the offset were deleted or offloaded.
 //	deleted OFFSET                  The log start offset that seglog.tiers has.
 //	segment BASE END NEXT SIZE ...  A sealed segment, in place of those that have any of its offsets.
@@ -33,8 +33,9 @@
 //	                                written after a roll, a swap and a clean close. Earlier releases
 //	                                ignore it. An index that does not match is rebuilt. The CRC begins
 //	                                at 1, so an empty index has "0 1", and "0 0" is no checksum.
-//	segment OFFSET -1 0 ID          Since 0.10.0: an open of the log, with a random id, has begun to
-//	                                append at the offset. The last 64 are kept. Earlier releases ignore it.
+//	segment OFFSET -1 0 ID          Since 0.10.0: a writer with a random id begins at the offset, because
+//	                                an open of the log has appended there or, since 0.11.0, a truncation
+//	                                ends there. The last 512 are kept. Earlier releases ignore it.
 //	unlist OFFSET                   Forgets the segments that reach beyond the offset.
 //	swap BASE END NEXT SIZE ...     A segment that is about to replace others, with the numbers of
 //	                                "segment". If no "swapped" follows, the next open compares the file
@@ -115,6 +116,16 @@
 //     the manifest has the new start.
 //   - The file is replaced when it has more than 256 outdated edits plus one for every two current ones, when
 //     it has a second hard link, and after an I/O error.
+//
+// # The lineage
+//
+// Readers know a log by its origin, its writers and its truncations; see package revisions. The origin is the id of the
+// log's first known manifest. Since 0.11.0, a rebuilt manifest has it as the fifth number of "log". The sixth is 1 if the
+// log was created with that first manifest, so that another origin proves another log.
+//
+// A backup stores the lineage as one line: "log" with the id 0, the last 64 writers, and the last 64 truncations as edits
+// with the number 0. A restore, a standby and "logtool recover" write a file with only that line, and a state without the
+// key "manifest". The manifest is then rebuilt, and keeps all of the line. In the other cases below it keeps only the origin.
 //
 // # Rebuilding
 //

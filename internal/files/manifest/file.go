@@ -204,7 +204,7 @@ func (f *File) Flush() error {
 	}
 	m := f.Manifest()
 	err := errReplace
-	if long := f.edits > (len(m.Segments)+len(m.Times)+len(m.AbortedSums)+max(len(m.Changes), len(m.Cuts)))*3/2+slack; !long && (f.used > 0 || !f.owed) {
+	if long := f.edits > (len(m.Segments)+len(m.Times)+len(m.Writers)+len(m.AbortedSums)+max(len(m.Changes), len(m.Cuts)))*3/2+slack; !long && (f.used > 0 || !f.owed) {
 		err = f.extend()
 	}
 	if err == errReplace {

@@ -61,6 +61,9 @@ type Manifest struct {
 	// ID is random. Rebuilt says that the log is older than this manifest, which was made from its files.
 	ID      int64
 	Rebuilt bool
+	// origin is 0 unless it comes from an earlier manifest; see Origin.
+	origin  int64
+	created bool
 	// Number is that of the last change. The remote store has the changes up to Shipped.
 	Number, Shipped int64
 	Truncations     int64
@@ -270,7 +273,7 @@ const (
 )
 
 const (
-	opLog     Op = "log"     // id, number, rebuilt, shipped
+	opLog     Op = "log"     // id, number, rebuilt, shipped, origin, created
 	opStart   Op = "start"   // offset, offloaded
 	opDeleted Op = "deleted" // offset
 	opSegment Op = "segment" // the fields of Segment
@@ -369,7 +372,7 @@ func (m *Manifest) apply(e Edit) bool {
 	a := e.Args
 	switch e.Op {
 	case opLog:
-		*m = Manifest{ID: a[0], Number: a[1], Rebuilt: a[2] != 0, Shipped: a[3]}
+		*m = Manifest{ID: a[0], Number: a[1], Rebuilt: a[2] != 0, Shipped: a[3], origin: a[argOrigin], created: a[argCreated] != 0}
 	case opStart:
 		first, _ := m.overlapping(Range{First: a[0]})
 		m.Start, m.Offloaded, m.Segments = a[0], a[1] != 0, m.Segments[first:]
@@ -391,7 +394,7 @@ func (m *Manifest) apply(e Edit) bool {
 		m.settle(a[0])
 		m.Changes = slices.DeleteFunc(m.Changes, func(c Change) bool { return c.Kind == Resumed && c.Number <= a[0] })
 	case opChecked:
-		m.Number, m.Rebuilt = max(m.Number, a[0]), true
+		m.Number, m.Rebuilt, m.created = max(m.Number, a[0]), true, false
 		m.settle(m.Number)
 		m.Changes = slices.DeleteFunc(m.Changes, func(c Change) bool { return c.Kind == Conflict || c.Kind == Resumed })
 	case Truncated:
@@ -460,7 +463,7 @@ func (m *Manifest) add(c Change) {
 
 // edits returns the shortest list of edits that builds m.
 func (m *Manifest) edits() []Edit {
-	all := []Edit{edit(opLog, m.ID, m.Number, flag(m.Rebuilt), m.Shipped), Start(m.Start, m.Offloaded)}
+	all := []Edit{edit(opLog, m.ID, m.Number, flag(m.Rebuilt), m.Shipped).withOrigin(m.origin, m.created), Start(m.Start, m.Offloaded)}
 	all = append(all, m.cutEdits()...)
 	for _, c := range m.Changes {
 		all = append(all, edit(c.Kind, c.Number, c.From, c.To, flag(c.Crashed), flag(c.Swapped)))

@@ -10,11 +10,11 @@ import (
 // This file says which open of the log has appended a record. An older copy that is put back can give the same offset
 // the same leader epoch, but not the same writer. Unlike a record's checksum, that fact outlasts compaction.
 
-// Writer is an open of the log whose first append was at an offset. Its ID is random, and above 0.
+// Writer is an open of the log, from its first append or from a truncation on. Its ID is random, and above 0.
 type Writer struct{ Offset, ID int64 }
 
 // maxWriters limits the list. The writers of older offsets are unknown.
-const maxWriters = 64
+const maxWriters = 512
 
 // beginsWriter takes the place of the end offset in the edit of BeginWriter.
 const beginsWriter = -1
@@ -26,12 +26,12 @@ func BeginWriter(offset int64) Edit {
 
 func listWriter(w Writer) Edit { return edit(opSegment, w.Offset, beginsWriter, 0, w.ID) }
 
-// WriterOf returns the ID of the writer of an offset, or 0 if that is unknown.
-func (m *Manifest) WriterOf(offset int64) int64 {
+// WriterOf returns the writer of an offset, or the zero Writer if that is unknown.
+func (m *Manifest) WriterOf(offset int64) Writer {
 	if n := m.writersUpTo(offset); n > 0 {
-		return m.Writers[n-1].ID
+		return m.Writers[n-1]
 	}
-	return 0
+	return Writer{}
 }
 
 func (m *Manifest) writersUpTo(offset int64) int {
@@ -41,7 +41,10 @@ func (m *Manifest) writersUpTo(offset int64) int {
 // applyToWriters is the part of apply for m.Writers.
 func (m *Manifest) applyToWriters(e Edit) {
 	if a := e.Args; e.listsTimes() && a[1] == beginsWriter {
-		earlier := m.Writers[:m.writersUpTo(a[0]-1)]
-		m.Writers = append(slices.Clip(earlier[max(0, len(earlier)+1-maxWriters):]), Writer{a[0], a[3]})
+		earlier := m.Writers
+		if n := m.writersUpTo(a[0] - 1); n < len(earlier) { // earlier manifests share the others
+			earlier = slices.Clip(earlier[:n])
+		}
+		m.Writers = append(earlier[max(0, len(earlier)+1-maxWriters):], Writer{a[0], a[3]})
 	}
 }

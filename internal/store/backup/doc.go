@@ -147,6 +147,9 @@
 // that, and rebuilds all indexes. The folder's key "remote" lists the tiered segments, as seglog.tiers does.
 // Those below the log's "local_start" are not among the files.
 //
+// In "log", the key "lineage" has what readers know the log by; see package manifest. An entry omits the key if
+// neither it nor "manifest" has changed. Before 0.11.0 there was none, and "manifest" then counts as the origin.
+//
 // In "log", the key "lost" is a [Loss]. A backup of a closed directory writes it for a log that has lost segments. The
 // restored log then reports the loss until it is repaired. Releases before 0.10.0 ignore the key.
 //

@@ -396,6 +396,9 @@ func (r *Restore) finish(ctx context.Context, f *targetFolder, p *Point) error {
 		if err := vfs.WriteCopiesAtomic(r.FS, state, filepath.Join(path, layout.SeglogStateName), filepath.Join(path, layout.SeglogStateCopyName)); err != nil {
 			return err
 		}
+		if err := l.ForCopy().Write(r.FS, filepath.Join(path, layout.ManifestName)); err != nil {
+			return err
+		}
 	}
 	if list := p.RemoteList(f.dir); list != nil {
 		if err := tier.WriteList(r.FS, path, list); err != nil {

@@ -395,8 +395,10 @@ func (s *shipment) entry() (e *entry, payload []piece, err error) {
 	for i, captured := range s.Folders {
 		c := change{Path: captured.Path}
 		folder := s.state.Folders[captured.Path]
-		if captured.Log != nil && (folder == nil || folder.Log == nil || *folder.Log != *captured.Log) {
+		if folder == nil || folder.Log == nil {
 			c.Log = captured.Log
+		} else if captured.Log != nil && *folder.Log != *captured.Log {
+			c.Log = captured.Log.after(folder.Log)
 		}
 		for _, it := range s.items[i] {
 			sp, changed := s.spliceOf(it)

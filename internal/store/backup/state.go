@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -81,6 +82,7 @@ type Log struct {
 	RecoveryPoint int64                 `json:"recovery_point,omitempty"`
 	FirstDirty    int64                 `json:"first_dirty,omitempty"`
 	Expired       int64                 `json:"expired,omitempty"`
+	ExpiredByCut  int64                 `json:"expired_by_cut,omitempty"`
 	TimedAbove    int64                 `json:"timed_above,omitempty"`
 	KnownGaps     int64                 `json:"known_gaps,omitempty"`
 	Joined        int64                 `json:"joined,omitempty"`
@@ -101,6 +103,8 @@ type Log struct {
 	// Manifest is the id of the log's manifest, and Change is the number of its last change that the files reflect.
 	Manifest int64 `json:"manifest,omitempty"`
 	Change   int64 `json:"change,omitempty"`
+	// Lineage is that of the manifest. An entry omits it if neither it nor Manifest has changed. See ForCopy.
+	Lineage manifest.Lineage `json:"lineage,omitempty"`
 	// Unsynced is how many of the last offsets were neither on the local disk nor acknowledged as durable.
 	Unsynced int64 `json:"unsynced,omitempty"`
 	// Lost is zero unless the log was backed up with a loss that no repair had accepted.
@@ -144,13 +148,24 @@ func (l *Log) Point() manifest.Point {
 	return manifest.Point{ID: l.Manifest, Number: l.Change, Truncations: l.Truncations, End: l.End, Unsynced: l.Unsynced}
 }
 
+// ForCopy returns the lineage for a copy of the log, also if a release before 0.11.0 has stored it.
+func (l *Log) ForCopy() manifest.Lineage { return cmp.Or(l.Lineage, manifest.LineageOf(l.Manifest)) }
+
+// after returns l as an entry has it, if the state before that entry has `was`.
+func (l Log) after(was *Log) *Log {
+	if was.Manifest == l.Manifest && was.Lineage == l.Lineage {
+		l.Lineage = ""
+	}
+	return &l
+}
+
 // State returns the content of seglog.state for a restored log.
 func (l *Log) State() checkpoint.State {
 	return checkpoint.State{
 		LogStartOffset: max(l.RequiredStart(), l.LocalStart), RecoveryPoint: l.RecoveryPoint, DurableEnd: max(l.RecoveryPoint, l.Lost.End), Producers: l.Producers,
 		FirstDirty: l.FirstDirty, KnownGaps: l.KnownGaps, Joined: l.Joined, Packed: l.Packed, Truncations: l.Truncations,
 		Compaction: l.Compaction, Epochs: l.Epochs, Marks: l.EpochMarks, Erasures: l.Erasures, Expired: l.Expired,
-		TimedAbove: l.TimedAbove, LostFrom: l.Lost.From, LostTo: l.Lost.To,
+		ExpiredByCut: l.ExpiredByCut, TimedAbove: l.TimedAbove, LostFrom: l.Lost.From, LostTo: l.Lost.To,
 	}
 }
 
@@ -378,7 +393,11 @@ func (s *State) change(c change) error {
 		if folder.Log != nil && folder.Log.ExactErasures != c.Log.ExactErasures {
 			s.Erased = s.Seq
 		}
-		folder.Log = c.Log
+		log := *c.Log
+		if folder.Log != nil && folder.Log.Manifest == log.Manifest {
+			log.Lineage = cmp.Or(log.Lineage, folder.Log.Lineage)
+		}
+		folder.Log = &log
 		s.LeaderEpoch = max(s.LeaderEpoch, c.Log.LeaderEpoch)
 	}
 	for _, name := range c.Removed {

@@ -25,7 +25,7 @@ func IsVacant(fsys vfs.FS, dir string) (bool, error) {
 	}), nil
 }
 
-// Seed gives a directory all files of the copy but its segments. The state comes last. It outdates any manifest,
+// Seed gives a directory all files of the copy but its segments. The state outdates any manifest,
 // and says which offsets are absent, so Fetch then fetches them, also after a crash.
 func (l *Log) Seed() error {
 	state := l.Copy.Log.State()
@@ -52,5 +52,8 @@ func (l *Log) seed(start int64, state checkpoint.State) error {
 	if err := vfs.MakeEmpty(fsys, l.path(layout.UntouchedName)); err != nil {
 		return err
 	}
-	return vfs.WriteCopiesAtomic(fsys, checkpoint.AppendState(nil, state), l.path(layout.SeglogStateName), l.path(layout.SeglogStateCopyName))
+	if err := vfs.WriteCopiesAtomic(fsys, checkpoint.AppendState(nil, state), l.path(layout.SeglogStateName), l.path(layout.SeglogStateCopyName)); err != nil {
+		return err
+	}
+	return l.Copy.Log.ForCopy().Write(fsys, l.path(layout.ManifestName))
 }

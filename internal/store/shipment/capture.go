@@ -108,7 +108,7 @@ func (c *capture) addStoredState() {
 		c.state.Producers = true
 	}
 	c.state.KnownGaps, c.state.Joined, c.state.Expired = st.KnownGaps, st.Joined, min(st.Expired, c.state.End)
-	c.state.TimedAbove = st.TimedAbove
+	c.state.ExpiredByCut, c.state.TimedAbove, c.state.Lineage = st.ExpiredByCut, st.TimedAbove, l.Files().Lineage()
 	if l.Files().Foreign() && readOnly { // compute KnownGaps as opening the log for writing would
 		c.state.KnownGaps = l.KnownGaps(c.state.End)
 	}

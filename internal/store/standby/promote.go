@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
+	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/repair"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/vfs"
@@ -127,7 +128,12 @@ func (c PromoteConfig) resetLog(path string) error {
 		name := e.Name()
 		switch {
 		case err != nil:
-		case name == layout.ManifestName, strings.HasPrefix(name, layout.IncomingPrefix),
+		case name == layout.ManifestName:
+			own := manifest.File{FS: fsys, Path: filepath.Join(path, name)}
+			if err = own.Read(0); err == nil {
+				err = own.Manifest().Lineage(own.StoredID()).Write(fsys, own.Path)
+			}
+		case strings.HasPrefix(name, layout.IncomingPrefix),
 			c.DropTiered && (name == layout.TiersName || name == layout.OffloadedName):
 			err = fsys.Remove(filepath.Join(path, name))
 		case !e.IsDir() && backup.IsOwn(name, layout.InLog):

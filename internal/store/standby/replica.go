@@ -319,13 +319,18 @@ func (r *replica) describe(dir string) error {
 			return err
 		}
 	}
+	sameLineage := d.log != nil && d.log.Manifest == stored.Log.Manifest && d.log.Lineage == stored.Log.Lineage
 	d.log, d.remote = stored.Log, stored.Remote
-	state := d.toRecover(*stored.Log).State()
-	if d.state != nil && *d.state == state {
+	if state := d.toRecover(*stored.Log).State(); d.state == nil || *d.state != state {
+		d.state = &state
+		if err := writeState(r.fs, r.path(dir), state); err != nil {
+			return err
+		}
+	}
+	if sameLineage { // the copy's own manifest has it, and saves reading the segments
 		return nil
 	}
-	d.state = &state
-	return writeState(r.fs, r.path(dir), state)
+	return stored.Log.ForCopy().Write(r.fs, r.path(dir, layout.ManifestName))
 }
 
 func writeState(fsys vfs.FS, log string, state checkpoint.State) error {

@@ -227,12 +227,14 @@ func breakIn(p *Partition, position int64, check seglog.PositionCheck) string {
 	switch {
 	case errors.Is(check.Cause, seglog.ErrRecreated):
 		return fmt.Sprintf("Partition %d was deleted and created again.", p.Partition)
-	case errors.Is(check.Cause, seglog.ErrTruncated):
+	case errors.As(check.Cause, new(*seglog.TruncationError)):
 		return fmt.Sprintf("Partition %d was truncated. Its offsets continue at %d, and not at %d.", p.Partition, check.Unread, position)
 	case errors.Is(check.Cause, seglog.ErrOffsetOutOfRange):
 		return fmt.Sprintf("Offsets %d to %d of partition %d were deleted before they could be shown.", position, check.Unread-1, p.Partition)
 	case errors.Is(check.Cause, seglog.ErrTombstoneExpired):
 		return fmt.Sprintf("A tombstone of partition %d has expired before it could be shown, so keys below offset %d may have been deleted.", p.Partition, position)
+	case errors.Is(check.Cause, seglog.ErrTruncated):
+		return fmt.Sprintf("Partition %d was truncated after a compaction, so it may have lost keys below offset %d.", p.Partition, position)
 	}
 	return ""
 }

@@ -74,9 +74,11 @@ func (v *View) loadLog(point *backup.Point, name string) *Partition {
 			BaseOffset: file.Base, NextOffset: p.End, LastOffset: p.End - 1, Size: stored.Size, MaxTimestamp: record.NoTimestamp, Active: true, Offloaded: true,
 		})
 	}
+	p.files[layout.ManifestName] = nodeOf(f.Log.ForCopy().Encode())
 	v.complete(p, point.RemoteList(name), checkpoint.State{
-		Producers: f.Log.Producers, FirstDirty: f.Log.FirstDirty, KnownGaps: f.Log.KnownGaps, Joined: f.Log.Joined, Packed: f.Log.Packed,
-		Erasures: f.Log.Erasures, Expired: f.Log.Expired, TimedAbove: f.Log.TimedAbove,
+		Truncations: f.Log.Truncations,
+		Producers:   f.Log.Producers, FirstDirty: f.Log.FirstDirty, KnownGaps: f.Log.KnownGaps, Joined: f.Log.Joined, Packed: f.Log.Packed,
+		Erasures: f.Log.Erasures, Expired: f.Log.Expired, ExpiredByCut: f.Log.ExpiredByCut, TimedAbove: f.Log.TimedAbove,
 		LostFrom: f.Log.Lost.From, LostTo: f.Log.Lost.To, DurableEnd: f.Log.Lost.End,
 	})
 	return p

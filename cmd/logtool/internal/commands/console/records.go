@@ -19,10 +19,10 @@ const maxMerged = 200
 // follows checks only their bounds.
 const maxRevisions = 50
 
-// parseRevisions parses what revisionsText returns. A text that is no revision only weakens the check.
+// parseRevisions parses what revisionsText returns.
 func parseRevisions(text string) map[int32]string {
 	revisions := map[int32]string{}
-	for pair := range strings.SplitSeq(text, "_") {
+	for pair := range strings.SplitSeq(text, ".") {
 		number, revision, _ := strings.Cut(pair, " ")
 		if n, err := strconv.ParseInt(number, 10, 32); err == nil {
 			revisions[int32(n)] = revision
@@ -38,7 +38,7 @@ func revisionsText(revisions map[int32]string) string {
 			pairs = append(pairs, strconv.Itoa(int(n))+" "+revisions[n])
 		}
 	}
-	return strings.Join(pairs, "_")
+	return strings.Join(pairs, ".")
 }
 
 func (r *request) parseListing(t *browse.Topic) (l *browse.Listing, err error) {
