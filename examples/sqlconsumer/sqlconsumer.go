@@ -145,14 +145,18 @@ func (s *Sink) resume(ctx context.Context, dir *seglog.Dir, c *consumer.Consumer
 	return nil
 }
 
-// seek goes to a stored position, unless that belongs to an earlier topic of the same name.
+// seek goes to a stored position, unless that belongs to another history of the topic.
 func seek(dir *seglog.Dir, c *consumer.Consumer, p offsetslog.TopicPartition, at Position) error {
 	log, err := dir.Partition(p.Topic, p.Partition)
 	if err != nil {
 		return err
 	}
-	if _, recreated := log.ReplacedSince(at.Revision); recreated {
-		return fmt.Errorf("%v: %w; delete its row of progress to read it from the start", p, seglog.ErrRecreated)
+	check, err := log.CheckPosition(at.Next, at.Revision)
+	if err != nil {
+		return fmt.Errorf("%v: %w", p, err)
+	}
+	if check.Advice == seglog.ReadAgain && check.Unread < at.Next {
+		return fmt.Errorf("%v: %w; delete its row of progress to read it from the start", p, check.Cause)
 	}
 	return c.SeekToEpoch(p, at.Next, at.Epoch)
 }
