@@ -88,6 +88,7 @@ type Dir struct {
 	journal      *journal.Journal // nil if the Dir uses none
 	deletions    *deletions.List
 	onRewind     atomic.Pointer[func(wait bool) error]
+	willEnd      atomic.Pointer[func(topic string, n int32, t Transaction) bool]
 	reserve      *upkeep.Reserve // nil without DirOptions.ReserveBytes
 	serial       atomic.Int64    // the serial number of the newest partition
 	phaseChanges atomic.Int64    // counts the calls of partition.setPhase

@@ -20,6 +20,20 @@ import (
 // offsetslog.Open calls it.
 func (d dirHooks) OnRewind(f func(wait bool) error) { d.onRewind.Store(&f) }
 
+// OnOpenTransaction registers the function that says whether the transaction coordinator will end a transaction from before
+// OpenDir. Readers call it, so it must not wait. txn.Open calls OnOpenTransaction, and Coordinator.Close passes nil.
+func (d dirHooks) OnOpenTransaction(willEnd func(topic string, n int32, t Transaction) bool) {
+	d.willEnd.Store(&willEnd)
+}
+
+func (p *partition) askCoordinator(t Transaction) (running, willEnd bool) {
+	f := p.dir.willEnd.Load()
+	if f == nil || *f == nil {
+		return false, false
+	}
+	return true, (*f)(p.topic, p.partition, t)
+}
+
 // Rewinds is a hook for consumers and coordinators: it has the truncations and losses of a partition since
 // OpenDir. An application does not need it. It returns nil if there is no such partition.
 func (d dirHooks) Rewinds(topic string, n int32) *rewound.Tracker {

@@ -2,17 +2,19 @@ package seglog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"math"
 	"time"
 
 	"github.com/seglog/seglog/internal/base/bound"
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/record"
 )
 
-// This file has iterations and cursors.
+// This file has iterations and cursors, and finds the transactions at which they would stop for ever.
 
 // IterOptions are choices for Records, RecordsBackward, Batches and Cursor. nil means none.
 type IterOptions struct {
@@ -90,6 +92,7 @@ func (o *IterOptions) timeRange() reading.TimeRange {
 //   - ErrTruncated: records that you have read were truncated away.
 //   - ErrTombstoneExpired: compaction has removed a tombstone ahead of the iteration, which may have deleted a record
 //     that it has yielded. If you keep the records, discard them and read again. Otherwise go on after the last one.
+//   - *HangingTransactionError: a transaction that nothing will end hides the next records.
 //   - ErrRemoteUnavailable: the store has not delivered offloaded records. Try again from that offset.
 //   - ErrClosed, or the error of ctx.
 //
@@ -105,7 +108,8 @@ func (l *Log) Records(ctx context.Context, from int64, opts *IterOptions) iter.S
 //
 // With FromStart it ends at the log start, even if retention moves that meanwhile. With another `from`,
 // records that retention has removed give an *OffsetError. A truncation below the offset at which it began
-// gives ErrTruncated. Damage is reported in its place, after the newer records. IterOptions.Follow is an error.
+// gives ErrTruncated. Damage is reported in its place, after the newer records. IterOptions.Follow is an error. So is a
+// hanging transaction that hides the newest records; see [HangingTransactionError].
 //
 // It reads in growing steps, so the last few records are cheap in a log of any size. Besides one batch, it
 // holds at most 8 MiB of records, or one larger record. Small records share allocations of 2 KiB, so clone
@@ -164,7 +168,7 @@ func (l logHooks) UncheckedBatches(ctx context.Context, from int64, opts *IterOp
 //     the cursor has returned since its last seek. A truncation into compacted records ahead of the cursor counts
 //     too. Each step forwards fails until the next seek.
 //   - *CorruptionError: a batch is damaged. With IterOptions.SkipDamaged, the next step continues beyond it.
-//   - ErrRemoteUnavailable, ErrClosed, an *OptionError, or the error of ctx.
+//   - A *HangingTransactionError, ErrRemoteUnavailable, ErrClosed, an *OptionError, or the error of ctx.
 //
 // Once its buffers have grown, a cursor allocates only to open a segment, to wait, to read offloaded records, and
 // for a batch that decompresses to more than 4 MiB. It reads ahead up to 256 KiB, or up to 8 MiB if records are large
@@ -237,3 +241,97 @@ func (c *Cursor) usable() bool {
 }
 
 var errCursorClosed = fmt.Errorf("step after Cursor.Close: %w", ErrClosed)
+
+// HangingTransactionError is the error of a read that has reached a transaction which nothing will end: it began before
+// the log was opened, its producer has not continued it since, and no coordinator of this process knows it. End it with
+// [Log.AbortTransaction] or [Log.EndTransaction]. If it belongs to a coordinator, open that instead, because it may have
+// committed the transaction in other partitions. The error matches ErrTransactionOpen.
+//
+// A read-only log and one with Options.Replicated never return it, because their writer or leader may end the transaction.
+type HangingTransactionError struct {
+	Transaction
+	// Dir is the directory of the log.
+	Dir string
+
+	mayHaveCoordinator bool // the log directory has one, which is not open
+}
+
+func (e *HangingTransactionError) Error() string {
+	remedy := "to discard its records,"
+	if e.mayHaveCoordinator {
+		remedy = "if a coordinator has begun it, open the log directory with embedded.Open or txn.Open, which ends it; otherwise, " + remedy
+	}
+	return fmt.Sprintf("the transaction of producer %[1]d at offset %[2]d began before the log was opened, and no coordinator will end it; "+
+		"%[3]s call Log.AbortTransaction(%[1]d, nil), or stop the program and run: logtool transactions %[4]s --abort %[1]d --yes",
+		e.ProducerID, e.FirstOffset, remedy, fault.ShellWord(e.Dir))
+}
+
+// Unwrap returns ErrTransactionOpen.
+func (e *HangingTransactionError) Unwrap() error { return ErrTransactionOpen }
+
+// inheritedBelow returns the offset after the batches that were written before this process opened the partition.
+func (l *Log) inheritedBelow() int64 { return min(l.inherited.Load(), l.truncatedSince(0)) }
+
+// CheckHanging returns a *HangingTransactionError if such a transaction keeps the last stable offset below `to`.
+func (l logHooks) CheckHanging(to int64) error {
+	first := l.unstable.Load()
+	if first >= min(to, l.inherited.Load()) {
+		return nil
+	}
+	return l.findHanging(func(t Transaction) bool { return t.FirstOffset == first })
+}
+
+// explainOpen returns a *HangingTransactionError if the record at offset belongs to such a transaction.
+func (l *Log) explainOpen(offset int64) error {
+	if l.unstable.Load() >= l.inherited.Load() {
+		return nil
+	}
+	producer, err := l.reader.ProducerAt(offset)
+	if err != nil {
+		return err
+	}
+	return l.findHanging(func(t Transaction) bool { return t.ProducerID == producer && t.FirstOffset <= offset })
+}
+
+// explained adds the remedy to the error of a get in a hanging transaction.
+func (l *Log) explained(err error, offset int64) error {
+	var hanging *HangingTransactionError
+	if errors.Is(err, ErrTransactionOpen) && errors.As(l.explainOpen(offset), &hanging) {
+		return fmt.Errorf("get offset %d: %w", offset, hanging)
+	}
+	return err
+}
+
+// findHanging returns the error for the chosen transaction, if it hangs.
+func (l *Log) findHanging(chosen func(Transaction) bool) error {
+	t, found := l.findAbandoned(chosen)
+	if !found {
+		return nil
+	}
+	running, willEnd := false, false
+	if l.owner != nil {
+		running, willEnd = l.owner.askCoordinator(t)
+	}
+	// The coordinator may have ended it, and forgotten it, since the first search.
+	if _, found := l.findAbandoned(func(now Transaction) bool { return now == t }); willEnd || !found {
+		return nil
+	}
+	stored, err := l.hasCoordinators()
+	return &HangingTransactionError{Transaction: t, Dir: l.files.Path, mayHaveCoordinator: !running && (stored || err != nil)}
+}
+
+// findAbandoned returns the chosen open transaction, if all its records are inherited.
+func (l *Log) findAbandoned(chosen func(Transaction) bool) (_ Transaction, found bool) {
+	l.append.Lock()
+	defer l.append.Unlock()
+	if copied := l.append.replicated; copied.First < copied.Next { // the marker will be copied too
+		return Transaction{}, false
+	}
+	for open := range l.producers.OpenTransactions() {
+		if t := transactionOf(open); chosen(t) {
+			p, _ := l.producers.Producer(t.ProducerID)
+			return t, max(t.FirstOffset, p.LastOffset) < l.inheritedBelow()
+		}
+	}
+	return Transaction{}, false
+}

@@ -77,6 +77,7 @@ type Log struct {
 	keys      keys             // lookup.go
 	opened    *handles.Log     // log.go
 	notified  notifiedEvents   // events.go
+	inherited atomic.Int64     // iterate.go; the log end at the open, or 0 if no transaction can hang
 
 	reader       reading.Reader
 	source       *standaloneShipping // nil unless the log is standalone, writable and has a store
@@ -269,6 +270,9 @@ type dirServices interface {
 	hasCoordinators() bool
 	truncated(end int64) error
 	announceRewinds(wait bool) error
+
+	// askCoordinator reports whether a transaction coordinator is open, and whether it will end t.
+	askCoordinator(t Transaction) (running, willEnd bool)
 
 	// The following methods connect retention with the groups; see dir_groups.go.
 	readPositions(*Log)

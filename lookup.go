@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -145,7 +146,8 @@ type KeyOptions struct {
 // meanwhile.
 //
 // If the key has a record in an open transaction, the range ends before that record, so a later call can go on
-// without missing it. Transactions on other keys hide nothing.
+// without missing it. If that transaction hangs, the error is a *HangingTransactionError.
+// Transactions on other keys hide nothing.
 //
 // With Options.KeyIndex it reads only the batches that have the key. Without the
 // index it reads the whole log.
@@ -160,20 +162,22 @@ func (l *Log) RecordsByKey(ctx context.Context, key []byte, opts *KeyOptions) it
 		if q.To < 0 {
 			err = &OptionError{Field: "To", Value: fmt.Sprint(opts.To), Want: "0 or above"}
 		}
+		var hanging error
 		if err == nil && q.NewestFirst && stable < q.To {
 			unstable := keyindex.Query{Key: key, From: max(q.From, stable), To: q.To}
 			err = l.reader.SearchCommitted(ctx, l.usedKeyIndex(), unstable, stable, watermark, func(r Record, open bool) bool {
 				if open {
-					q.To = r.Offset
+					q.To, hanging = r.Offset, l.explainOpen(r.Offset)
 				}
 				return !open
 			})
+			err = cmp.Or(err, hanging)
 		}
 		value := NoOffset // the last record, if the caller may take it for the key's value
 		if err == nil {
 			err = l.reader.SearchCommitted(ctx, l.usedKeyIndex(), q, stable, watermark, func(r Record, open bool) bool {
 				if open {
-					q.To = r.Offset
+					q.To, hanging = r.Offset, l.explainOpen(r.Offset)
 					return false
 				}
 				more := yield(r, nil)
@@ -186,7 +190,7 @@ func (l *Log) RecordsByKey(ctx context.Context, key []byte, opts *KeyOptions) it
 		if err == nil && value != NoOffset {
 			err = l.reader.CheckLastOfKey(ctx, began, value, q.To)
 		}
-		if err != nil {
+		if err = cmp.Or(err, hanging); err != nil {
 			yield(Record{}, fmt.Errorf("records by key: %w", err))
 		}
 	}

@@ -140,6 +140,9 @@ func (l *Log) open() (opened *Log, err error) {
 	if l.shipping.to != nil || l.owner != nil && l.owner.served() {
 		l.observe()
 	}
+	if !l.opts.Replicated {
+		l.inherited.Store(l.writes.End())
+	}
 	l.addFileFindings()
 	l.notifyOpened()
 	if l.writes.Tail().Segment != nil {
@@ -566,6 +569,7 @@ func (l *Log) closedWell() bool {
 // succeed gives a reopened log the state of the partition's earlier log, and the callers that wait on that log.
 func (l *Log) succeed(earlier *Log) {
 	l.holds = earlier.holds
+	l.inherited.Store(min(l.inherited.Load(), earlier.inheritedBelow()))
 	l.shipping.overtaken.Store(earlier.shipping.overtaken.Load())
 	l.append.Lock()
 	l.append.lastStamp = earlier.append.lastStamp

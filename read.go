@@ -36,6 +36,9 @@ import (
 // or two if the record has headers. Repeated gets in a large or compressed batch cost less; see Options.LookupBytes.
 func (l *Log) Get(offset int64) (Record, error) {
 	rec, _, err := l.reader.Get(offset, nil, true)
+	if err != nil {
+		err = l.explained(err, offset)
+	}
 	return rec, err
 }
 
@@ -49,7 +52,11 @@ func (l *Log) GetUncommitted(offset int64) (Record, error) {
 // in buf, or in a new buffer if buf is too small, and returns the buffer that it used. You can pass
 // that buffer to another call once you are done with the record.
 func (l *Log) GetBuffer(offset int64, buf []byte) (Record, []byte, error) {
-	return l.reader.Get(offset, buf, true)
+	rec, buf, err := l.reader.Get(offset, buf, true)
+	if err != nil {
+		err = l.explained(err, offset)
+	}
+	return rec, buf, err
 }
 
 // ReadOptions are choices for Read. nil means none.
@@ -60,7 +67,7 @@ type ReadOptions struct {
 	// Default: ReadCommitted.
 	Isolation Isolation
 	// KeepAborted makes ReadCommitted return the batches of aborted transactions too, as a broker does. The receiver
-	// must skip them by ReadResult.Aborted.
+	// must skip them by ReadResult.Aborted. Like a broker, Read then gives no *HangingTransactionError either.
 	KeepAborted bool
 	// Durable excludes records that are not durable yet.
 	Durable bool
@@ -118,7 +125,8 @@ type AbortedTransaction struct {
 // contains offset or, if offset is in a gap, with the next batch. If a truncation or an erasure by release 0.9.0
 // has left the log ending in that gap, it returns an empty batch that is not stored. At the log end it returns no
 // batches. An offset outside the log gives an *OffsetError. Checksums are verified: the result ends before a
-// damaged batch, and a Read that begins at that batch returns a *CorruptionError.
+// damaged batch, and a Read that begins at that batch returns a *CorruptionError. One that a hanging transaction
+// holds up returns a *HangingTransactionError.
 func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
 	if opts == nil {
 		opts = &ReadOptions{}
@@ -566,6 +574,8 @@ func (r readLog) Limit(b reading.Limit) int64 { return r.l.limit(b) }
 func (r readLog) MaxDecompressed() int64      { return r.l.settings().MaxDecompressedBytes }
 func (r readLog) Store() *tier.Cache          { return r.l.tiers.cache }
 func (r readLog) Damaged(err error) error     { return r.l.notifyDamaged(err) }
+
+func (r readLog) Hanging(to int64) error { return r.l.Hooks().CheckHanging(to) }
 
 func (r readLog) LoadProducers() error {
 	_, err := r.l.LastStableOffset()

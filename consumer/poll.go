@@ -70,8 +70,8 @@ func (d *delivery) complete(offset int64) error {
 //
 // An error about one partition is a *PartitionError, and comes again, between the records
 // of others, until its cause has gone, Seek leads past it or the partition is paused:
-// seglog.ErrCorrupt, and with OffsetReset None ErrNoOffset, seglog.ErrOffsetOutOfRange,
-// seglog.ErrTruncated and seglog.ErrTombstoneExpired. Other errors are those of the group
+// seglog.ErrCorrupt, a *seglog.HangingTransactionError, and with OffsetReset None ErrNoOffset,
+// seglog.ErrOffsetOutOfRange, seglog.ErrTruncated and seglog.ErrTombstoneExpired. Other errors are those of the group
 // (offsetslog.Error), ErrClosed, ErrConcurrent, and that of ctx, which loses nothing: call Poll again.
 func (c *Consumer) Poll(ctx context.Context) ([]Batch, error) { return c.pollInto(ctx, nil) }
 

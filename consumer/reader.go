@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -96,7 +97,7 @@ func (r *reader) read(records []seglog.Record, most, bytes int) ([]seglog.Record
 func (r *reader) collect() error {
 	if r.next == nil {
 		if r.position == r.end() {
-			return nil
+			return r.heldUp()
 		}
 		r.lowerings = r.log.Hooks().Invalidations().Lowerings()
 		r.stable = r.end()
@@ -111,16 +112,24 @@ func (r *reader) collect() error {
 			return nil
 		}
 		divided := r.watermark > 0
-		r.close() // the next read begins again
-		if err != nil {
+		r.close()                                                     // the next read begins again
+		if err != nil && !errors.Is(err, seglog.ErrTransactionOpen) { // the records before a hanging transaction come first
 			return err
 		}
 		r.passToStable()
 		r.passGap()
 		if divided || !r.beginDivided() {
-			return nil
+			return r.heldUp()
 		}
 	}
+}
+
+// heldUp returns an error if the read has found nothing because of a hanging transaction.
+func (r *reader) heldUp() error {
+	if r.isolation != seglog.ReadCommitted || len(r.out.records) > 0 {
+		return nil
+	}
+	return r.log.Hooks().CheckHanging(r.position + 1)
 }
 
 // iterate begins an iteration at the position. The records are copied inside it, because a switch to and from its

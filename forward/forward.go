@@ -29,7 +29,7 @@ import (
 	"github.com/seglog/seglog/share"
 )
 
-// The causes in Stats.Stopped. Match them with errors.Is.
+// The causes in Stats.Stopped, besides a *seglog.HangingTransactionError. Match them with errors.Is.
 var (
 	// ErrOvertaken means that records were deleted before they were forwarded. If compaction has removed a
 	// tombstone, the error also matches seglog.ErrTombstoneExpired.

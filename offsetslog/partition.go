@@ -128,9 +128,13 @@ func (p *partition) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l := loader{state: newState()}
-	l.state.assigns = p.store.opts.Topics != nil
-	if err := l.catchUp(ctx, log, p.store.dir == nil); err != nil {
+	var l loader
+	for again := true; again; again = errors.Is(err, seglog.ErrTombstoneExpired) {
+		l = loader{state: newState()}
+		l.state.assigns = p.store.opts.Topics != nil
+		err = l.catchUp(ctx, log, p.store.dir == nil)
+	}
+	if err != nil {
 		return err
 	}
 	if end := log.Offsets(); end.Durable < end.End && p.store.opts.Sync != seglog.SyncNever && p.store.dir != nil {

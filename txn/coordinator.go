@@ -125,6 +125,7 @@ func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	c.stop, c.close = stop, sync.OnceValue(c.closeOnce)
+	dir.Hooks().OnOpenTransaction(c.willEnd)
 	store.Hooks().Rewinds().Watchers.Store(c, func() { _ = c.followRewinds() }) // Maintain tries again and reports
 	c.report(errors.Join(c.problems()...))
 	c.report(errors.Join(c.each(c.abortLocal), c.Maintain(ctx)))
@@ -200,6 +201,7 @@ func (c *Coordinator) Close() error { return c.close() }
 
 func (c *Coordinator) closeOnce() error {
 	defer inUse.Delete(weak.Make(c.Dir()))
+	defer c.dir.Hooks().OnOpenTransaction(nil)
 	c.stop()
 	c.remote.EndAfter(closeGrace)
 	c.background.Wait()

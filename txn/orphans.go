@@ -51,6 +51,16 @@ func (o *orphans) mayBeRunning(tp TopicPartition, t seglog.Transaction) bool {
 	return found && m.has(tp) && t.ProducerEpoch >= m.Epoch
 }
 
+// willEnd reports whether the coordinator may yet end a transaction that was open in a log when the Dir was opened.
+func (c *Coordinator) willEnd(topic string, n int32, t seglog.Transaction) bool {
+	tp := TopicPartition{Topic: topic, Partition: n}
+	if len(c.store.Hooks().Rewinds().Peek(Topic)) > 0 && t.ProducerID >= firstID { // see endLost
+		return true
+	}
+	_, searched := c.orphans.checked.Load(tp)
+	return c.orphans.producers[t.ProducerID] && (!searched || c.orphans.mayBeRunning(tp, t))
+}
+
 // endOrphansBefore searches a partition that the transaction of e is about to add. A later search would take that
 // transaction for an orphan.
 func (c *Coordinator) endOrphansBefore(e *entry, tp TopicPartition) {

@@ -2,6 +2,7 @@ package testkit
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -66,12 +67,26 @@ func Stable(t TB, l *seglog.Log) int64 {
 	return at
 }
 
+// Hangs reports whether err ends a read at a transaction from before the open. That must be the oldest open one.
+func Hangs(t TB, l *seglog.Log, err error) bool {
+	t.Helper()
+	var hanging *seglog.HangingTransactionError
+	if !errors.As(err, &hanging) {
+		return false
+	}
+	require.Equal(t, max(hanging.FirstOffset, l.Offsets().Start), Stable(t, l))
+	return true
+}
+
 // Committed returns the offsets of the committed records. It reads them with Log.Records and with
 // ReadCommitted, and requires the two results to agree.
 func Committed(t TB, l *seglog.Log) []int64 {
 	t.Helper()
 	offsets := []int64{}
-	for r, err := range l.Records(t.Context(), l.Offsets().Start, &seglog.IterOptions{Isolation: seglog.ReadCommitted}) {
+	for r, err := range l.Records(t.Context(), l.Offsets().Start, nil) {
+		if Hangs(t, l, err) {
+			break
+		}
 		require.NoError(t, err)
 		offsets = append(offsets, r.Offset)
 	}

@@ -99,6 +99,9 @@ func Readable(t TB, l *seglog.Log, stable int64) []string {
 	all := []string{fmt.Sprint(at.Start, at.End)}
 	for _, isolation := range []seglog.Isolation{seglog.ReadLogEnd, seglog.ReadCommitted} {
 		for r, err := range l.Records(t.Context(), at.Start, &seglog.IterOptions{Isolation: isolation}) {
+			if Hangs(t, l, err) {
+				break
+			}
 			require.NoError(t, err)
 			if isolation == seglog.ReadLogEnd || r.Offset < stable {
 				all = append(all, fmt.Sprintf("%v %d %d %q %q", isolation, r.Offset, r.Timestamp, r.Key, r.Value))

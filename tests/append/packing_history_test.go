@@ -2,6 +2,7 @@ package append_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -167,7 +168,7 @@ func stored(l *seglog.Log, below int64) (all []string) {
 }
 
 func committed(l *seglog.Log) (all []string) {
-	for r, err := range l.Records(ctx, seglog.FromStart, &seglog.IterOptions{Isolation: seglog.ReadCommitted}) {
+	for r, err := range l.Records(ctx, seglog.FromStart, &seglog.IterOptions{To: seglog.Before(must(l.LastStableOffset()))}) {
 		all = append(all, line(must(r, err)))
 	}
 	return all
@@ -192,7 +193,9 @@ func answersOf(l *seglog.Log) answers {
 	note(l.OffsetForTime(seglog.MaxTimestamp))
 	for key := range 5 {
 		for r, err := range l.RecordsByKey(ctx, fmt.Append(nil, key), nil) {
-			note(line(must(r, err)))
+			if !errors.Is(err, seglog.ErrTransactionOpen) { // only a reopened log says so
+				note(line(must(r, err)))
+			}
 		}
 	}
 	return a

@@ -242,7 +242,7 @@ func (m *compactModel) check() {
 		}
 	}
 	seen := map[string]modelEntry{}
-	for r, err := range m.log.Records(m.t.Context(), at.Start, &seglog.IterOptions{Isolation: seglog.ReadCommitted}) {
+	for r, err := range m.log.Records(m.t.Context(), at.Start, &seglog.IterOptions{To: seglog.Before(stable)}) {
 		require.NoError(m.t, err)
 		e, ok := by[r.Offset]
 		require.True(m.t, ok, "no record was appended at offset %d", r.Offset)
@@ -272,6 +272,9 @@ func (m *compactModel) check() {
 func (m *compactModel) checkRead(at seglog.Offsets, committed map[int64]bool, stable int64) {
 	for next := at.Start; ; {
 		res, err := m.log.Read(next, 700, &seglog.ReadOptions{Isolation: seglog.ReadCommitted})
+		if errors.Is(err, seglog.ErrTransactionOpen) { // one from before the last open hangs at the last stable offset
+			res.NextOffset, err = next, nil
+		}
 		require.NoError(m.t, err)
 		aborting := map[int64]int64{}
 		for _, a := range slices.Backward(res.Aborted) {
@@ -300,7 +303,7 @@ func (m *compactModel) checkRead(at seglog.Offsets, committed map[int64]bool, st
 // checkClean requires that no key appears twice below first.
 func (m *compactModel) checkClean(first int64) {
 	seen := map[string]int64{}
-	for r, err := range m.log.Records(m.t.Context(), m.log.Offsets().Start, &seglog.IterOptions{To: max(first, 1)}) {
+	for r, err := range m.log.Records(m.t.Context(), m.log.Offsets().Start, &seglog.IterOptions{To: seglog.Before(first)}) {
 		require.NoError(m.t, err)
 		if r.Offset >= first {
 			break

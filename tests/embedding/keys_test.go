@@ -56,7 +56,8 @@ func byKey(t *testing.T, l *seglog.Log, key string, opts *seglog.KeyOptions) (of
 func requireLookupMatchesScan(t *testing.T, l *seglog.Log, key string) {
 	t.Helper()
 	var want []int64
-	for r, err := range l.Records(t.Context(), seglog.FromStart, &seglog.IterOptions{Isolation: seglog.ReadCommitted}) {
+	var to int64 // only for a hanging transaction, at which a search fails
+	for r, err := range l.Records(t.Context(), seglog.FromStart, &seglog.IterOptions{To: seglog.Before(testkit.Stable(t, l))}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -71,17 +72,20 @@ func requireLookupMatchesScan(t *testing.T, l *seglog.Log, key string) {
 			continue
 		}
 		if _, err := l.Get(r.Offset); errors.Is(err, seglog.ErrTransactionOpen) {
+			if hanging := new(seglog.HangingTransactionError); errors.As(err, &hanging) {
+				to = seglog.Before(r.Offset)
+			}
 			break
 		} else if !errors.Is(err, seglog.ErrAborted) {
 			want = append(want, r.Offset)
 		}
 	}
-	require.Equal(t, want, byKey(t, l, key, nil))
+	require.Equal(t, want, byKey(t, l, key, &seglog.KeyOptions{To: to}))
 	if n := len(want); n > 2 {
 		require.Equal(t, want[1:n-1], byKey(t, l, key, &seglog.KeyOptions{From: want[1], To: want[n-1]}))
 	}
 	slices.Reverse(want)
-	require.Equal(t, want, byKey(t, l, key, &seglog.KeyOptions{NewestFirst: true}))
+	require.Equal(t, want, byKey(t, l, key, &seglog.KeyOptions{NewestFirst: true, To: to}))
 }
 
 func TestRecordsByKeyFollowsEveryChangeOfTheLog(t *testing.T) {

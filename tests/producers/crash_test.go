@@ -224,6 +224,9 @@ func requireTransactions(t testing.TB, l *seglog.Log, what string) {
 	require.Equal(t, end, stable, what)
 	want := []int64{}
 	for r, err := range l.Records(t.Context(), l.Offsets().Start, nil) {
+		if testkit.Hangs(t, l, err) {
+			break
+		}
 		require.NoError(t, err, what)
 		if r.Offset < end && !hidden[r.Offset] {
 			want = append(want, r.Offset)

@@ -214,7 +214,14 @@ func TestReadsWithoutOptionsReturnOnlyCommittedRecords(t *testing.T) {
 					m.require(beside)
 				}
 			}
-			m.require(testkit.Reopen(t, m.log, opts))
+			m.log = testkit.Reopen(t, m.log, opts)
+			m.require(testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true}))
+			for producer := range int64(4) { // the writer's reads would fail at these transactions
+				if len(m.open[producer]) > 0 {
+					m.end(producer, seglog.Abort)
+				}
+			}
+			m.require(m.log)
 		})
 	}
 }

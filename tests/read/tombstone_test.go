@@ -93,6 +93,8 @@ func newDeletedAnn(t *testing.T, readOnly, keyIndex bool) deletedAnn {
 		testkit.Roll(t, w)
 	}
 	if readOnly {
+		testkit.CloseLog(t, w) // otherwise the reader opens the unsynced segments, and keeps their files
+		w = testkit.OpenSized(t, w.Dir(), opts)
 		return deletedAnn{t, w, testkit.OpenLog(t, w.Dir(), seglog.Options{ReadOnly: true, KeyIndex: keyIndex})}
 	}
 	return deletedAnn{t, w, w}
@@ -107,14 +109,9 @@ func (d deletedAnn) expire() {
 	require.ErrorIs(d.t, err, seglog.ErrNoRecord)
 }
 
-// requireTold accepts the tombstone from a read-only log, which may have the old file open.
 func (d deletedAnn) requireTold(found []int64, err error) {
 	d.t.Helper()
-	if err == nil && d.reader != d.writer {
-		require.Contains(d.t, found, int64(3))
-	} else {
-		require.ErrorIs(d.t, err, seglog.ErrTombstoneExpired, "after %v", found)
-	}
+	require.ErrorIs(d.t, err, seglog.ErrTombstoneExpired, "after %v", found)
 }
 
 func TestAnIterationThatHasMissedATombstoneFails(t *testing.T) {

@@ -225,6 +225,9 @@ func (w *world) visible() (facts []string) {
 	}
 	for _, o := range []*seglog.IterOptions{nil, {Isolation: seglog.ReadCommitted}} {
 		for r, err := range l.Records(w.Context(), l.Offsets().Start, o) {
+			if testkit.Hangs(w, l, err) {
+				break
+			}
 			w.must(err)
 			note(r.Offset, r.Timestamp, string(r.Value), l.LeaderEpochAt(r.Offset))
 		}

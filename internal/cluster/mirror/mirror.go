@@ -396,7 +396,9 @@ func (c *Copier) step(ctx context.Context, s sink) (more bool, err error) {
 			p.goal = p.until
 		}
 		idle := p.until <= p.next && p.bounds.End >= p.next
-		if idle {
+		if hanging := p.heldUp(); toCluster && idle && hanging != nil {
+			_ = c.fail(ctx, hanging, p) // it fails only if ctx has ended, which the next call finds too
+		} else if idle {
 			c.succeed(p)
 		}
 		return idle
@@ -410,6 +412,14 @@ func (c *Copier) step(ctx context.Context, s sink) (more bool, err error) {
 	c.reportProgress()
 	more = slices.ContainsFunc(parts, func(p *partition) bool { return p.active && p.next < p.until || !c.opts.Follow && c.due(p) })
 	return more, c.pace.Take(ctx, int(c.totals.Bytes-written))
+}
+
+// heldUp returns an error if a transaction that nothing will end keeps p from its goal.
+func (p *partition) heldUp() error {
+	if log := p.log.local(); log != nil && p.until <= p.next {
+		return log.Hooks().CheckHanging(min(p.goal, p.next+1))
+	}
+	return nil
 }
 
 // topicsAtOnce is how many topics one call of sink.prepare gets.

@@ -1,6 +1,7 @@
 package reading
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,7 +43,7 @@ type window struct {
 func (c *Cursor) readBackward() error {
 	floor := max(c.floor, c.view.Start)
 	if c.ahead != backward {
-		if err := c.log.overtaken(c.low); err != nil {
+		if err := cmp.Or(c.log.overtaken(c.low), c.heldUpBefore(c.low)); err != nil {
 			return c.failed(err)
 		}
 		c.window = window{to: min(c.low, c.log.endFor(&c.opts, false)), stride: firstPage}

@@ -70,6 +70,9 @@ func (c *counter) attempt(from int64) (int64, error) {
 	to := l.endFor(&c.opts, false)
 	first := l.OrStart(from)
 	n, err := int64(0), l.Check(first)
+	if err == nil {
+		err = l.heldUp(c.opts.Isolation, max(first, to), bound.End(c.opts.To))
+	}
 	if err == nil && c.opts.Time.Limited {
 		n, err = c.sumMatching(first, to)
 	} else if err == nil {

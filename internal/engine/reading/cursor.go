@@ -6,6 +6,7 @@ import (
 	"math"
 	"sync"
 
+	"github.com/seglog/seglog/internal/base/bound"
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/record"
@@ -125,12 +126,20 @@ func (c *Cursor) SeekBefore(ctx context.Context, offset int64) bool {
 		if offset == FromStart {
 			at = start
 		}
+		if c.heldUpBefore(offset) != nil { // each step back fails until that transaction has ended
+			at = min(offset, c.log.End.Load())
+		}
 		c.place(at)
 		found := c.step(ctx, backward)
 		if found || at == offset || !errors.Is(c.err, fault.ErrOffsetOutOfRange) {
 			return found
 		}
 	}
+}
+
+// heldUpBefore returns an error if a hanging transaction hides the last records below an offset.
+func (c *Cursor) heldUpBefore(offset int64) error {
+	return c.log.heldUp(c.opts.Isolation, c.log.endFor(&c.opts, false), min(offset, bound.End(c.opts.To)))
 }
 
 // place puts the cursor before the record at offset.

@@ -118,6 +118,18 @@ func RecordsWentAway(err error) bool {
 	return errors.Is(err, fault.ErrOffsetOutOfRange) || errors.Is(err, fault.ErrTruncated)
 }
 
+// ProducerAt returns the producer id of the batch with an offset, or record.NoProducerID.
+func (l *Reader) ProducerAt(offset int64) (id int64, failed error) {
+	id = record.NoProducerID
+	l.Batches(context.Background(), offset, IterOptions{Limit: Limit{Isolation: LogEnd}, To: offset + 1}, func(b record.Batch, err error) bool {
+		if failed = err; err == nil {
+			id = b.ProducerID()
+		}
+		return false
+	})
+	return id, failed
+}
+
 // BatchID identifies the first batch whose last offset is at or above offset. It returns io.EOF if there is none.
 func (l *Reader) BatchID(offset int64) (keyindex.BatchID, error) {
 	r := lookup.Get()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 
 	"github.com/seglog/seglog/internal/base/fault"
@@ -48,6 +49,9 @@ func (l *Reader) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult
 		res, err := l.read(r, from, maxBytes, opts)
 		for err == nil && res.allAborted { // no batches would look like the end
 			res, err = l.read(r, res.NextOffset, maxBytes, opts)
+		}
+		if err == nil && !opts.KeepAborted && len(res.Batches) == 0 && res.Section.Len() == 0 {
+			err = l.heldUp(opts.Isolation, res.NextOffset, math.MaxInt64)
 		}
 		if err == nil {
 			return res, nil

@@ -92,6 +92,9 @@ type Log interface {
 	// OpenSince returns the first offset of a producer's open transaction. It waits as SettledEnd does. Call
 	// LoadProducers first.
 	OpenSince(producerID int64) (first int64, open bool)
+	// Hanging returns an error if a transaction that nothing will end keeps the last stable offset below `to`. It may wait
+	// as SettledEnd does.
+	Hanging(to int64) error
 	// Wait returns once the limit is above offset, or the log was truncated after the given generation.
 	Wait(ctx context.Context, offset, generation int64, limit Limit) (truncated bool, err error)
 	// SettledEnd waits for an append or a truncation that is in progress, and returns the log end offset.
@@ -143,6 +146,15 @@ func (l *Reader) prepare(i Isolation) error {
 		return l.Log.LoadProducers()
 	}
 	return &fault.OptionError{Field: "Isolation", Value: fmt.Sprintf("Isolation(%d)", i), Want: "ReadCommitted, ReadUncommitted or ReadLogEnd"}
+}
+
+// heldUp returns an error if a reader that has reached the offset `at` will never get to the offset `to`, because of a
+// hanging transaction. The caller holds no segment.
+func (l *Reader) heldUp(i Isolation, at, to int64) error {
+	if i != Committed || at >= to || at < l.lastStable() {
+		return nil
+	}
+	return l.Log.Hanging(to)
 }
 
 // Offsets has the fields of seglog.Offsets.

@@ -91,6 +91,7 @@ func (l *testLog) ListTimes(int64, manifest.Times) {}
 func (l *testLog) IsTimedFrom(int64) bool          { return false }
 
 func (l *testLog) OpenSince(int64) (int64, bool) { return 0, false }
+func (l *testLog) Hanging(int64) error           { return nil }
 
 func (l *testLog) Acquire(s *segment.Segment, _ bool) error {
 	if l.onAcquire != nil {

@@ -1,6 +1,7 @@
 package reading
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -134,7 +135,20 @@ func (w *walk) next() (more bool) {
 	if w.err == nil {
 		more, w.err = w.step()
 	}
+	if !more && w.err == nil {
+		if err := w.heldUp(w.to); err != nil {
+			w.err = fmt.Errorf("records: %w", err)
+		}
+	}
 	return more || w.err != nil
+}
+
+// heldUp is Reader.heldUp for a walk that has found no further batch below an offset.
+func (w *walk) heldUp(end int64) error {
+	if w.backward {
+		return nil
+	}
+	return w.log.heldUp(w.opts.Isolation, max(w.from, end), bound.End(w.opts.To))
 }
 
 // leavePhase gets the walk ready to load a batch.
@@ -269,7 +283,12 @@ func (w *walk) load() error {
 	if w.phase == positioned && (w.loadHeld() || w.loadNextSegment()) {
 		return nil
 	}
-	return w.checkTombstones(w.loadFromFile())
+	limit := w.limit()
+	err := w.checkTombstones(w.loadFromFile())
+	if err != nil && w.opts.Follow && isEnd(err) { // before the walk waits
+		return cmp.Or(w.heldUp(limit), err)
+	}
+	return err
 }
 
 // loadFromFile is load without its fast paths.

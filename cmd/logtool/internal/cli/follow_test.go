@@ -3,16 +3,22 @@ package cli
 import (
 	"errors"
 	"html"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/testkit"
 )
 
 // followLink returns the address that a following page asks for next.
@@ -130,6 +136,35 @@ func TestCatSaysWhatHasHappenedToTheFollowedLog(t *testing.T) {
 		require.NotZero(t, <-f.status)
 		require.Contains(t, f.stderr.String(), want)
 		require.NotContains(t, f.stderr.String(), "typo")
+	}
+}
+
+// cat waits in its write of the first record, which is larger than its buffer, while the tombstone of that record expires.
+func TestCatSaysThatATombstoneHasExpiredWhileItPrinted(t *testing.T) {
+	t.Parallel()
+	for status, flags := range map[int][]string{0: {"--follow", "-n", "3"}, 3: nil} {
+		opts := seglog.Options{SegmentBytes: 1 << 20, CleanupPolicy: seglog.CleanupCompact}
+		log := testkit.OpenLog(t, filepath.Join(t.TempDir(), "users-0"), opts)
+		for _, pair := range []string{"ann=" + strings.Repeat("a", 600<<10), "bob=" + strings.Repeat("b", 600<<10), "ann", "cy=1", "cy=2", "cy=3", "cy=4", "cy=5"} {
+			put(t, log, nil, pair)
+			testkit.Roll(t, log)
+		}
+		log = testkit.Reopen(t, log, opts) // cat opens the unsynced segments at its start
+		printed, stdout := io.Pipe()
+		ended := make(chan result, 1)
+		go func() {
+			defer stdout.Close()
+			ended <- runIn(t, app.Env{Stdout: stdout}, append([]string{"cat", log.Dir()}, flags...)...)
+		}()
+		_, err := printed.Read(make([]byte, 1))
+		require.NoError(t, err)
+		testkit.Compact(t, log, &seglog.CompactOptions{DeleteRetention: -1})
+		rest, err := io.ReadAll(printed)
+		require.NoError(t, err)
+		require.Equal(t, 3, strings.Count(string(rest), "\n"))
+		got := <-ended
+		require.Equal(t, 1, strings.Count(got.stderr, "a tombstone has expired before it could be shown"), got.stderr)
+		require.Equal(t, status, got.status)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -37,6 +38,8 @@ type source struct {
 	// scanning is the revision at the end of the last scan of --follow, taken before that scan. `revision` is renewed
 	// only afterwards, when another copy may have replaced the log.
 	scanning string
+	// toldExpired says that a scan since the last refresh has reported an expired tombstone.
+	toldExpired bool
 	// Only --latest sets these two. It selects records, and reads damage twice.
 	only     func(*record.Record) bool
 	reported map[string]bool
@@ -216,23 +219,45 @@ func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error
 // batches calls take for the batches in [from, to) that may have records of a time range, and reports damage.
 func (s *source) batches(ctx context.Context, from, to int64, times app.Times, take func(record.Batch) error) error {
 	s.scanned = 0
-	if from >= to {
-		return nil
-	}
-	for b, err := range s.log.Batches(ctx, from, times.Options(to)) {
-		if errors.Is(err, seglog.ErrCorrupt) {
-			s.damaged(err)
-			continue
-		} else if err != nil {
-			return err
+	for resumed := false; from < to; resumed = true {
+		var failed error
+		for b, err := range s.log.Batches(ctx, from, times.Options(to)) {
+			if errors.Is(err, seglog.ErrCorrupt) {
+				s.damaged(err)
+				continue
+			}
+			if err == nil && resumed && b.BaseOffset() < from && b.Magic() == record.MagicV2 { // packing has merged batches
+				b, err = compaction.Slice(b, from, b.NextOffset())
+			}
+			if failed = err; err != nil {
+				break
+			}
+			from, s.scanned = b.NextOffset(), s.scanned+b.Size()
+			if err := take(b); err != nil {
+				return err
+			}
 		}
-		s.scanned += b.Size()
-		if err := take(b); err != nil {
-			return err
+		if !errors.Is(failed, seglog.ErrTombstoneExpired) {
+			return failed
 		}
+		s.missedTombstone(from)
 	}
 	return nil
 }
+
+// missedTombstone reports a tombstone that has expired during a scan. --latest finds that at its next refresh.
+func (s *source) missedTombstone(position int64) {
+	switch {
+	case s.latest:
+	case s.follow:
+		s.app.Notef("warning: %s: "+tombstoneExpired, s.Name(), position)
+		s.toldExpired = true
+	default:
+		s.app.Incomplete("%s: "+tombstoneExpired, s.Name(), position)
+	}
+}
+
+const tombstoneExpired = "a tombstone has expired before it could be shown, so keys below offset %d may have been deleted"
 
 // damaged reports damage immediately, so that the message appears where the records are missing.
 func (s *source) damaged(err error) {
@@ -452,9 +477,10 @@ func (s *source) catchUp() error {
 		s.app.Notef("%soffsets %d to %d were deleted before they could be shown", prefix, position, s.next-1)
 		s.awaited = -1
 	}
-	if errors.Is(check.Cause, seglog.ErrTombstoneExpired) {
-		s.app.Notef("%sa tombstone has expired before it could be shown, so keys below offset %d may have been deleted", prefix, position)
+	if errors.Is(check.Cause, seglog.ErrTombstoneExpired) && !s.toldExpired {
+		s.app.Notef("%s"+tombstoneExpired, prefix, position)
 	}
+	s.toldExpired = false
 	return nil
 }
 
