@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"math"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,7 +25,7 @@ import (
 // After Close, its methods return fs.ErrClosed.
 //
 // Like a Log, a File appends and looks up through mmap, and all Files share a position cache of up to 48 MiB. Until Close,
-// the .log file may end with up to 4 MiB of preallocated zeros.
+// the .log file may end with up to 4 MiB of preallocated zeros, and a small file beside it notes how far it is synced.
 //
 // The zero File is not usable: get one from CreateFile, ResumeFile or OpenFile.
 type File struct {
@@ -35,8 +36,9 @@ type File struct {
 	writing sync.Mutex // guards the fields below, and makes its holder the segment's writer
 	codec   record.Codec
 	builder record.Builder
-	failed  error     // the error that ended all writing
-	lock    io.Closer // nil if the File is read-only or closed
+	failed  error                // the error that ended all writing
+	lock    io.Closer            // nil if the File is read-only or closed
+	note    *plaindir.NoteWriter // nil unless the File has begun as the last segment of its directory
 }
 
 // fileAheadBytes is the most that a File preallocates, as for a Log by default.
@@ -57,8 +59,11 @@ type FileOptions struct {
 }
 
 // CreateFile creates an empty segment whose first record gets the offset base. The directory must exist.
-// If the segment exists too, the error matches fs.ErrExist. After seglog.Compact, base must be the offset
-// after the last record that was appended.
+// If the segment exists too, the error matches fs.ErrExist. After seglog.Compact or seglog.Repair, base must be the
+// offset at which the log ends.
+//
+// The previous segment must end at or below base, or the error matches ErrOverlap. If its File has ended without Close,
+// CreateFile recovers it as ResumeFile does, and it must then end at base.
 func CreateFile(dir string, base int64, opts *FileOptions) (*File, error) {
 	opts = cmp.Or(opts, &FileOptions{})
 	o, err := opts.forWriting()
@@ -68,8 +73,12 @@ func CreateFile(dir string, base int64, opts *FileOptions) (*File, error) {
 	if err == nil {
 		err = claimDirectory(o.FS, dir, -1, func() (int64, error) { return base, nil })
 	}
+	var last bool
+	if err == nil {
+		last, err = finishPrevious(dir, base, o)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("create segment %d: %w", base, err)
+		return nil, fmt.Errorf("create segment %d: %w", base, withRepair(err, dir))
 	}
 	s, err := Create(dir, base, o)
 	if err != nil {
@@ -83,12 +92,29 @@ func CreateFile(dir string, base int64, opts *FileOptions) (*File, error) {
 	if err != nil {
 		return nil, errors.Join(err, s.Retire())
 	}
+	if last {
+		f.note, err = plaindir.BeginNote(o.FS, dir, base, base, base)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("create segment %d: %w", base, err), f.lock.Close(), s.Discard())
+	}
 	return f, nil
 }
 
-// ResumeFile opens the .log file at path for appending. It checks every batch and rebuilds the indexes. An
-// incomplete last batch, as a crash leaves it, is removed. Other damage gives a *CorruptionError, and
-// nothing is changed. After a crash, resume the last segment before you create the next.
+// finishPrevious prepares the segment before a new one. It reports whether the new one will be the last.
+func finishPrevious(dir string, base int64, o Options) (last bool, err error) {
+	bases, err := plaindir.Bases(o.FS, dir)
+	i, exists := slices.BinarySearch(bases, base)
+	if err == nil && i > 0 && !exists {
+		err = Open(dir, bases[i-1], o).finishBefore(base)
+	}
+	return i == len(bases), err
+}
+
+// ResumeFile opens the .log file at path for appending. It checks every batch and rebuilds the indexes. After a crash or
+// a power loss it recovers as a Log does: the segment ends before the first incomplete batch that was not synced, and
+// intact batches after that one are saved in a .cut file. If records that were synced or closed are damaged or missing,
+// it changes nothing, and returns a *CorruptionError. seglog.Repair gives those up, and a File can then continue.
 func ResumeFile(path string, opts *FileOptions) (*File, error) {
 	opts = cmp.Or(opts, &FileOptions{})
 	o, err := opts.forWriting()
@@ -99,36 +125,42 @@ func ResumeFile(path string, opts *FileOptions) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	recovery := RecoverOptions{Durable: math.MaxInt64, Visit: refuseTransactions}
 	err = claimDirectory(o.FS, s.dir, s.base, func() (int64, error) {
-		plan, err := s.Hooks().Plan(recovery)
+		plan, err := s.Hooks().Plan(RecoverOptions{Durable: math.MaxInt64, Visit: refuseTransactions})
 		return plan.NextOffset, err
 	})
-	if err != nil {
-		return nil, fmt.Errorf("resume %s: %w", path, err)
-	}
-	lock, err := s.lockForFile()
-	if err != nil {
-		return nil, fmt.Errorf("resume %s: %w", path, err)
-	}
-	plan, err := s.planResume(recovery)
+	var f *File
 	if err == nil {
-		_, err = s.Hooks().Apply(plan, recovery)
+		f, err = s.resumeFile(opts.Compression, func(int64) error { return nil })
 	}
 	if err != nil {
-		return nil, errors.Join(err, lock.Close())
+		return nil, fmt.Errorf("resume %s: %w", path, withRepair(err, s.dir))
 	}
-	f := newFile(s, plan.NextOffset, opts.Compression)
-	f.lock = lock
 	return f, nil
 }
 
-// refuseTransactions protects the transaction index, which cannot be rebuilt from one segment.
-func refuseTransactions(h record.Summary, _ func() (record.Batch, error)) error {
-	if h.Transactional {
-		return errors.New("the segment has transactions: append to it with seglog.Open")
+// resumeFile locks and recovers the segment. For the function `accept`, see File.recover.
+func (s *Segment) resumeFile(codec record.Codec, accept func(next int64) error) (_ *File, err error) {
+	f := newFile(s, s.base, codec)
+	f.lock, err = s.lockForFile()
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	if err := f.recover(accept); err != nil {
+		return nil, errors.Join(err, s.Retire(), f.note.Close(false), f.lock.Close())
+	}
+	return f, nil
+}
+
+// withRepair adds the remedy to an error that a repair ends.
+func withRepair(err error, dir string) error {
+	switch {
+	case errors.Is(err, plaindir.ErrInterrupted):
+		return fmt.Errorf("%w; complete it with %s", err, fault.RepairCommand(dir))
+	case errors.Is(err, ErrCorrupt):
+		return fmt.Errorf("%w; put the file back, or accept the loss with %s", err, fault.RepairCommand(dir))
+	}
+	return err
 }
 
 func newFile(s *Segment, next int64, codec record.Codec) *File {
@@ -273,6 +305,7 @@ func (f *File) sync() error {
 	if err := s.open.writer.checkUnchanged(s.open.log, s.End()); err != nil {
 		return fmt.Errorf("sync segment %d: %w", f.Base(), s.logFault(err))
 	}
+	f.note.Synced(f.NextOffset())
 	return nil
 }
 
@@ -286,6 +319,8 @@ func (f *File) Close() error {
 		err = errors.Join(f.sync(), f.seg.Seal(), f.seg.Trim())
 	}
 	err = errors.Join(err, f.seg.Retire())
+	err = errors.Join(err, f.note.Close(err == nil && f.failed == nil))
+	f.note = nil
 	if f.lock != nil {
 		err = errors.Join(err, f.lock.Close())
 		f.lock = nil

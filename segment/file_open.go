@@ -57,19 +57,27 @@ func (s *Segment) hasWriter() bool {
 	})
 }
 
-// openWhole returns a File for a segment that has no writer, so that all its bytes must be batches.
+// openWhole returns a File for a segment that has no writer. All its bytes must be batches, except for what a crash has
+// interrupted.
 func (s *Segment) openWhole() (*File, error) {
+	e, err := s.readFileEnd()
+	if err != nil {
+		return nil, err
+	}
+	if e.leftOpen {
+		_, loss, err := e.readTail(s)
+		if err != nil {
+			return nil, err
+		}
+		if loss == nil {
+			_, err := s.Hooks().BoundTail(0)
+			return newFile(s, s.nextOffset, record.None), err
+		}
+	}
 	if err := s.Acquire(); err != nil {
 		return nil, err
 	}
 	defer s.Release()
-	position, err := s.interruptedWrite()
-	if err != nil {
-		return nil, err
-	}
-	if position >= 0 {
-		s.size.Store(position)
-	}
 	last, err := s.LastOffset(new(Scanner))
 	f := newFile(s, last+1, record.None)
 	// The segment has no writer, so the time index is evidence too, and zeros at the end hide no entry.
@@ -78,6 +86,9 @@ func (s *Segment) openWhole() (*File, error) {
 	}
 	if lost := s.open.lostOffset; lost > 0 { // an index entry past the end shows that the file was truncated
 		f.bound = Bound{Upper: lost + 1, Sealed: true}
+	} else if last+1 < e.durable {
+		f.bound = Bound{Upper: e.durable, Sealed: true}
+		s.Hooks().Lacks(OffsetRange{First: last + 1, Next: e.durable})
 	}
 	return f, err
 }

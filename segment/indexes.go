@@ -109,15 +109,15 @@ func usable[T anyIndex](x T, err error, padded bool) (none T) {
 
 // indexedPastEnd looks for an index entry that lies past the end of the log. It returns the entry's
 // offset, or 0 if there is no such entry. Both fields of the entry must be past the end, so that a
-// single flipped bit is not mistaken for lost data.
+// single flipped bit is not mistaken for lost data. An entry of zeros is the padding of an index with a single slot.
 func (s *Segment) indexedPastEnd(newestPastEnd bool) int64 {
 	var c Scanner
 	if s.open.index != nil {
-		if e, ok := s.open.index.Last(); ok && e.Position+record.MinFrame > s.size.Load() && s.SeekOffset(&c, e.Offset) == io.EOF {
+		if e, ok := s.open.index.Last(); ok && e.Position > 0 && e.Position+record.MinFrame > s.size.Load() && s.SeekOffset(&c, e.Offset) == io.EOF {
 			return e.Offset
 		}
 	}
-	if e, ok := s.lastTimeEntry(); ok && newestPastEnd {
+	if e, ok := s.lastTimeEntry(); ok && newestPastEnd && e != (TimestampOffset{0, s.base}) {
 		newest := TimestampOffset{-1, s.base}
 		if s.scanNewest(&c, 0, &newest) == nil && e.Timestamp > newest.Timestamp {
 			return e.Offset
@@ -157,7 +157,7 @@ func (c *Scanner) atEnd() error {
 // returns the first lost offset. The argument `upper` is the base offset of the next segment. LostEnd
 // changes no file.
 func (s segmentHooks) LostEnd(upper int64) (first int64, lost bool, err error) {
-	twin := Open(s.dir, s.base, Options{FS: s.opts.FS, ReadOnly: true, Suffix: *s.logSuffix.Load()})
+	twin := s.twin()
 	defer twin.Retire()
 	if err := twin.Acquire(); err != nil {
 		return 0, false, err

@@ -35,6 +35,7 @@ func (r *repairing) apply() error {
 			return err
 		}
 	}
+	r.log.keepForFiles(r.hasProducers)
 	crashed := r.log.crashed()
 	if err := errors.Join(r.log.RemoveCleanMarker(), r.log.Points.Forget(), r.log.RemoveVoidEnd()); err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"path/filepath"
 
@@ -141,6 +142,15 @@ func (l *closedLog) end(found logfiles.Segments) (int64, error) {
 	return l.EndOf(found, len(found.Bases)-1)
 }
 
+// listedEnd returns an offset that the last segment has reached according to its indexes, if it has lost its end and
+// nothing else says where that was. Otherwise it returns 0.
+func (l *closedLog) listedEnd(found logfiles.Segments) int64 {
+	if l.HasOwnState() || l.State.RecoveryPoint < logfiles.UnknownOffset {
+		return 0
+	}
+	return l.OpenOne(found, len(found.Bases)-1).Hooks().ListedEnd()
+}
+
 // relist makes the manifest list the segments as they are, and so accepts every hole.
 func (l *closedLog) relist() error {
 	found, err := l.Resurvey()
@@ -181,7 +191,18 @@ func (l *closedLog) markClosed(end int64) error {
 	})
 }
 
-// crashed reports whether seglog has written the log last, and has not closed it.
+// crashed reports whether seglog has written the log last, and has not closed it. A directory of segment
+// files has had no append since it got its state.
 func (l *closedLog) crashed() bool {
-	return l.State.Clean == nil && l.Untouched()
+	return l.State.Clean == nil && l.Untouched() && !l.State.SegmentFiles
+}
+
+// keepForFiles lets a segment.File continue its directory after the repair. Call it before the state is first written.
+func (l *closedLog) keepForFiles(hasProducers bool) {
+	// An interrupted repair may have left only the manifest.
+	_, err := l.FS.Stat(filepath.Join(l.Path, layout.LeaderEpochCheckpointName))
+	begun := !l.HasOwnState() && l.Manifest().Rebuilt && len(l.Manifest().Writers) == 0 && errors.Is(err, fs.ErrNotExist)
+	if (l.WasPlain() || begun) && l.Host == nil && l.Root() == "" && !l.Ships {
+		l.State.SegmentFiles, l.State.Producers = true, hasProducers
+	}
 }

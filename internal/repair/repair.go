@@ -298,11 +298,12 @@ func (r *repairing) plan() (err error) {
 		return err
 	}
 	r.hasProducers = txns.hasProducers || (offloaded && !l.HasOwnState()) // the plan reads no offloaded segment
-	r.report.End = r.end()
+	listed := l.listedEnd(r.dir)
+	r.report.End = r.end(listed)
 	if r.planFiller(); r.report.Filled.First < r.report.Filled.Next {
 		r.markUndecided(txns)
 	}
-	r.report.EndLost = l.Findings.LostSegment > 0 && l.State.Clean == nil || r.endMissing && l.crashed()
+	r.report.EndLost = l.Findings.LostSegment > 0 && l.State.Clean == nil || r.endMissing && l.crashed() || listed > 0
 	r.report.Decided = r.decided
 	r.report.LostOutcomes = r.lostOutcomes
 	for _, o := range r.lostOutcomes {
@@ -321,6 +322,9 @@ func (r *repairing) plan() (err error) {
 	r.report.Replaced = l.ReplacedOffsets()
 	if f := l.Findings; f.LostSegment > 0 || len(f.Replaced) > 0 {
 		r.report.Rebuilt = append(r.report.Rebuilt, layout.ManifestName)
+	}
+	if l.State.SegmentFiles && l.State.Clean == nil { // a segment.File continues only after a clean close
+		r.report.Rebuilt = append(r.report.Rebuilt, layout.SeglogStateName)
 	}
 	if r.noEpochs {
 		r.report.Rebuilt = append(r.report.Rebuilt, layout.LeaderEpochCheckpointName)
@@ -413,8 +417,8 @@ func (r *repairing) announce(base int64, out outline) {
 }
 
 // end returns the log end offset after the repair. Even if the tail of the log is removed or missing,
-// the result is not below the previous durable end.
-func (r *repairing) end() int64 {
+// the result is not below the previous durable end, or below the offset `listed`.
+func (r *repairing) end(listed int64) int64 {
 	last, state := r.segments[len(r.segments)-1], &r.log.State
 	durable := state.DurableEnd
 	if broker := r.log.BrokerState().RecoveryPoint; broker < logfiles.UnknownOffset && !r.log.Untouched() && (r.endMissing || len(last.ranges) > 0) {
@@ -423,6 +427,7 @@ func (r *repairing) end() int64 {
 	if slices.ContainsFunc(last.ranges, func(d DamagedRange) bool { return d.Kind != "zero_tail" && d.Kind != "torn_tail" }) {
 		durable = max(durable, r.log.WrittenEnd())
 	}
+	durable = max(durable, listed)
 	if len(last.ranges) > 0 && state.RecoveryPoint < logfiles.UnknownOffset {
 		return max(last.next, state.RecoveryPoint, durable)
 	}

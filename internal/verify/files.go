@@ -48,7 +48,7 @@ func (v *verification) directory() error {
 	for i, base := range found.Bases {
 		jobs[i] = v.newSegmentCheck(base, found.Suffix[base])
 		jobs[i].last = i == len(jobs)-1
-		jobs[i].left = v.Left && (jobs[i].last || found.Bases[i+1] > v.Closed) || jobs[i].last && v.leftByFile(base)
+		jobs[i].left = v.Left && (jobs[i].last || found.Bases[i+1] > v.Closed) || v.leftByFile(base)
 	}
 	if err := v.measure(jobs); err != nil {
 		return err
@@ -351,7 +351,7 @@ func (v *verification) segmentFile(f layout.File) error {
 	job := v.newSegmentCheck(f.Base, f.State.Suffix())
 	job.only = f.Kind
 	job.last = v.lastLog() <= f.Base
-	job.left = job.last && (v.readHistory().Left || v.leftByFile(f.Base))
+	job.left = job.last && v.readHistory().Left || v.leftByFile(f.Base)
 	if _, err := v.opts.FS.Stat(filepath.Join(v.dir, job.name)); errors.Is(err, fs.ErrNotExist) {
 		job.alone = true
 	}

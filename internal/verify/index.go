@@ -103,7 +103,7 @@ func (e *entries) begin() error {
 	if e.File == nil {
 		return nil
 	}
-	if e.s.left {
+	if e.s.left || e.Count == 1 && e.s.isEmpty() {
 		if err := e.PadSingleZero(); err != nil {
 			return err
 		}
@@ -112,6 +112,12 @@ func (e *entries) begin() error {
 		return err
 	}
 	return e.advance()
+}
+
+// isEmpty reports whether the log file, which is opened after the indexes, has no bytes.
+func (s *segmentCheck) isEmpty() bool {
+	info, err := s.v.opts.FS.Stat(s.path(s.name))
+	return err == nil && info.Size() == 0
 }
 
 // advance moves to the next entry that is valid and in order, and reports the entries that it skips.

@@ -41,7 +41,7 @@ func (v *verification) part(p Part) error {
 		base := p.Segments.Bases[i]
 		job := v.newSegmentCheck(base, p.Segments.Suffix[base])
 		job.last = i == len(p.Segments.Bases)-1
-		job.left = job.last && (v.Left || v.leftByFile(base))
+		job.left = job.last && v.Left || v.leftByFile(base)
 		jobs = append(jobs, job)
 	}
 	return errors.Join(v.measure(jobs), v.partStart(p.Segments.Bases[p.First:p.End]), v.segments(jobs))

@@ -206,3 +206,17 @@ func TestAPowerCutWhileAFileTakesACompactedDirectoryLosesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAdvisedRepairLetsAFileGoOnAfterAnInterruptedCompaction(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, createFile(t, dir, 0, testkit.KV("a", "1"), testkit.KV("a", "2")).Close())
+	l := testkit.OpenLog(t, dir, seglog.Options{CleanupPolicy: seglog.CleanupCompact, CompactOnly: true})
+	testkit.Compact(t, l, &seglog.CompactOptions{Active: true})
+	killed := testkit.Crash(t, l)
+	_, err := segment.CreateFile(killed, 2, nil)
+	require.ErrorContains(t, err, "complete it with logtool repair")
+	_, err = seglog.Repair(t.Context(), killed, seglog.RepairOptions{Apply: true})
+	require.NoError(t, err)
+	require.NoError(t, createFile(t, killed, 2, testkit.KV("b", "1")).Close())
+	requireVerified(t, killed, 1, 2)
+}

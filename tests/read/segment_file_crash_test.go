@@ -73,6 +73,7 @@ func TestAFileSurvivesAKillInPreallocatedSpace(t *testing.T) {
 
 func TestDamageIsNotTakenForAnInterruptedWrite(t *testing.T) {
 	f, want := busyFile(t, t.TempDir(), nil)
+	require.NoError(t, f.Sync())
 	last, err := f.Locate(f.NextOffset() - 1)
 	require.NoError(t, err)
 	before, err := f.Locate(f.NextOffset() - 2)

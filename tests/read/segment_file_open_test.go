@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/segment"
 )
 
 // This file opens logs that have no durable end of their own, such as the directory of a segment.File.
@@ -110,4 +111,23 @@ func TestAReaderReportsADamagedLastBatchInACopyOfARunningLog(t *testing.T) {
 	found, damage := testkit.OffsetsFrom(t, testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true}), 0)
 	require.Equal(t, testkit.Span(0, 2), found)
 	require.Len(t, damage, 1)
+}
+
+func TestAnIndexWithOneSlotOfZerosShowsNoLoss(t *testing.T) {
+	for _, sizes := range [][2]int{{0, 12}, {8, 0}, {8, 12}} {
+		dir := t.TempDir()
+		testkit.WriteFile(t, testkit.SegmentFile(dir, 0, ".log"), testkit.PlainBatch(t, 0, 0))
+		for suffix, size := range map[string]int{".log": 0, ".index": sizes[0], ".timeindex": sizes[1]} {
+			testkit.WriteFile(t, testkit.SegmentFile(dir, 1, suffix), make([]byte, size))
+		}
+		require.NoError(t, verifyOnce(t, dir, nil))
+		_, err := recordsOf(openFile(t, testkit.SegmentFile(dir, 1, ".log")), 1)
+		require.NoError(t, err)
+		f, err := segment.ResumeFile(testkit.SegmentFile(testkit.CopyDir(t, dir, t.TempDir()), 1, ".log"), nil)
+		require.NoError(t, err)
+		require.NoError(t, f.Close())
+		for _, opts := range []seglog.Options{{ReadOnly: true}, {}} {
+			require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, dir, opts), 0), 1)
+		}
+	}
 }

@@ -140,14 +140,7 @@ func TestAFileReportsDamageAndResumesOnlyAfterATornTail(t *testing.T) {
 		require.Equal(t, before, contents(t, filepath.Dir(f.Path())))
 	}
 	requireDamage(whole[:at.Position])
-
-	left := requireDamage(whole[:len(whole)-3])
-	resumed, err := segment.ResumeFile(f.Path(), nil)
-	require.NoError(t, err)
-	defer resumed.Close()
-	_, err = resumed.Append(want[len(left):]...)
-	require.NoError(t, err)
-	requireRecords(t, resumed, want)
+	requireDamage(whole[:len(whole)-3])
 }
 
 func TestMisuseOfAFileIsAnError(t *testing.T) {

@@ -35,7 +35,8 @@ func (d *Dir) readDurableEnd() (int64, error) {
 		return 0, err
 	}
 	m := d.Manifest()
-	if note == nil || !d.recorded || note.Manifest != m.ID || uint32(note.Truncations) != uint32(m.Truncations) {
+	plain := m.ID == 0 && !d.HasOwnState() // the note of a segment.File names no manifest
+	if note == nil || !d.recorded && !plain || note.Manifest != m.ID || uint32(note.Truncations) != uint32(m.Truncations) {
 		return 0, nil
 	}
 	d.found.note, d.found.binds = note, !note.MayBeAhead(d.FS, d.Path)
@@ -44,6 +45,9 @@ func (d *Dir) readDurableEnd() (int64, error) {
 	}
 	return note.End, nil
 }
+
+// NotedByFile reports whether a segment.File has noted the durable end, and has not closed the last segment.
+func (d *Dir) NotedByFile() bool { return d.found.note != nil && d.found.note.Manifest == 0 }
 
 // RemoveVoidEnd removes a durable end file that does not bind the log. Call it before the first change of a segment.
 func (d *Dir) RemoveVoidEnd() error {

@@ -9,7 +9,7 @@ func (d *Dir) Misplaced(want, first, next int64) bool {
 	if first <= want {
 		return false
 	}
-	if d.Foreign() {
+	if d.Foreign() && !d.NotedByFile() {
 		// A broker may also have left a checkpoint in a gap, unless that is the end at which it has stopped.
 		end, stopped := d.brokersEnd()
 		return want+next-first == end || stopped && want < end && end < next

@@ -194,14 +194,11 @@ func (l *Log) reaches(s *segment.Segment, r segment.Recovery) error {
 // RequiredEnd returns an offset that the log must reach, if its valid batches end in s as r says. It exceeds the durable
 // end if the writer has left other evidence of a later batch.
 func (l *Log) RequiredEnd(s *segment.Segment, r segment.Recovery) (int64, error) {
-	end, want := max(s.NextOffset(), l.Files.State.LogStartOffset), l.Files.State.DurableEnd
-	if end < want {
-		return want, nil
-	}
-	if r.Cut > 0 && !r.Zeros && end < l.Files.WrittenEnd() {
-		if whole, err := l.tail(s, r, s.NextOffset()).WasWritten(!l.Files.Foreign()); whole || err != nil {
-			return l.Files.WrittenEnd(), err
-		}
+	synced := rewound.Synced{Start: l.Files.State.LogStartOffset, End: l.Files.State.DurableEnd}
+	end := max(s.NextOffset(), synced.Start)
+	want, err := l.tail(s, r, s.NextOffset()).RequiredEnd(synced, l.Files.WrittenEnd(), !l.Files.Foreign() || l.Files.NotedByFile())
+	if err != nil || end < want {
+		return want, err
 	}
 	if l.Files.IsPlain() {
 		if lost, err := s.Hooks().FileLostEnd(r); lost || err != nil {

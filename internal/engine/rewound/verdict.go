@@ -1,73 +1,11 @@
 package rewound
 
-import (
-	"encoding/binary"
-	"os"
+import "github.com/seglog/seglog/internal/files/tailcheck"
 
-	"github.com/seglog/seglog/internal/files/tailcheck"
-	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/record"
+// These types decide whether the end of a log needs a rewind. segment.File, which has no rewinds, uses the same rule.
+type (
+	// Tail is what follows the last valid batch of a log.
+	Tail = tailcheck.Tail
+	// Synced is what a log has recorded about its durable records.
+	Synced = tailcheck.Synced
 )
-
-// This file tells the leftovers of an interrupted write from the loss of batches that were written whole.
-
-// baseOffsetSize and frameSize are the bytes of a batch up to the end of its base offset and of its length.
-const baseOffsetSize, frameSize = 8, 12
-
-// Synced is what a log has recorded about its durable records. An offset that is unknown is 0.
-type Synced struct {
-	// Start is the log start offset. The log must reach End.
-	Start, End int64
-	// No write below RecoveryPoint was interrupted. After a truncation the log may end below it.
-	RecoveryPoint int64
-	// Closed says that the log was closed cleanly at End.
-	Closed bool
-}
-
-// Tail is what follows the last valid batch of a log: the bytes [Position, Size) of a file, which may be none.
-type Tail struct {
-	FS             vfs.FS
-	Path           string
-	Position, Size int64
-	// End is the offset after the last valid batch.
-	End int64
-	// Zeros says that all the bytes are zero.
-	Zeros bool
-}
-
-// LosesRecords reports whether a log that ends before the tail lacks records that may have been acknowledged. It is
-// false for all that a killed process leaves. Recovery, verify, repair and recover have no other rule for a tail.
-func (t Tail) LosesRecords(synced Synced) (bool, error) {
-	end := max(t.End, synced.Start)
-	switch {
-	case end < synced.End:
-		return true, nil
-	case t.Zeros, t.Position == t.Size:
-		return false, nil
-	case end < synced.RecoveryPoint:
-		return true, nil
-	case t.Size-t.Position < record.HeaderSize:
-		return false, nil
-	}
-	f, err := t.FS.OpenFile(t.Path, os.O_RDONLY, 0)
-	if err != nil {
-		return false, err
-	}
-	defer f.Close()
-	if synced.Closed && t.End == synced.End { // the tail counts only if it begins like the next batch
-		var base [baseOffsetSize]byte
-		if _, err := vfs.ReadFull(f, base[:], t.Position); err != nil || int64(binary.BigEndian.Uint64(base[:])) != t.End {
-			return false, err
-		}
-	}
-	return tailcheck.WasWritten(f, t.Position, t.Size)
-}
-
-// WasWritten reports whether the tail begins with a batch whose write had finished. If the file was `copied` from a
-// running log, one sector may have been read before the batch was written, and the next one afterwards.
-func (t Tail) WasWritten(copied bool) (bool, error) {
-	if copied && t.Position%tailcheck.Sector > tailcheck.Sector-frameSize {
-		return false, nil
-	}
-	return t.LosesRecords(Synced{})
-}

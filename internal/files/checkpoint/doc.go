@@ -59,8 +59,8 @@
 //	compact-lag         that program's min.compaction.lag.ms
 //	tombstones          that program's delete.retention.ms
 //	segment-files       1 if the directory had only segments, and has since been opened only for
-//	                    compactions. A segment.File that writes there removes the state and the
-//	                    manifest.
+//	                    compactions and repairs. A segment.File that writes there removes the state
+//	                    and the manifest.
 //	erasures            since 0.8.0: rises to an odd number before an erasure replaces a segment, and to
 //	                    the next even number afterwards. It is at least the time in milliseconds, so
 //	                    that it does not repeat if the key was dropped. A reader that sees it change

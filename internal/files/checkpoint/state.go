@@ -107,7 +107,7 @@ type State struct {
 	// Marks is dropped by a release before 0.7.0.
 	Marks EpochMarks
 	// Compaction is for tools. SegmentFiles is true if the directory had only segments, and has since been
-	// opened only for compactions; see package plaindir. A release before 0.7.0 drops both.
+	// opened only for compactions and repairs; see package plaindir. A release before 0.7.0 drops both.
 	Compaction   Compaction
 	SegmentFiles bool
 	// Erasures changes before and after an erasure replaces segments, and is odd in between. Readers in other

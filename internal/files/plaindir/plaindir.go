@@ -2,7 +2,7 @@
 //
 // A plain directory has segments, but none of the files in which a log or a broker describes them. A File writes
 // only there. It locks its .log file and then calls Check, and a Log locks the directory and then calls Idle, so
-// at least one of them notices the other. A compaction adds the files of a log, and Reclaim removes them again.
+// at least one of them notices the other. A compaction or a repair adds the files of a log, and Reclaim removes them again.
 package plaindir
 
 import (
@@ -17,6 +17,9 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
+
+// ErrInterrupted is the error of Reclaim for a directory whose log was not closed.
+var ErrInterrupted = errors.New("a compaction or a repair of the directory was interrupted")
 
 // logFile returns the name of a file that shows that dir is not plain, or "".
 func logFile(fsys vfs.FS, dir string) (string, error) {
@@ -52,21 +55,28 @@ func Idle(fsys vfs.FS, dir string) (segments int, err error) {
 	if name, err := logFile(fsys, dir); name != "" {
 		return 0, err
 	}
-	entries, err := fsys.ReadDir(dir)
-	for _, e := range entries {
-		if f, _ := layout.ParseFile(e.Name()); f.Kind != layout.Log || f.State != layout.Live {
-			continue
-		}
+	bases, err := Bases(fsys, dir)
+	for _, base := range bases {
 		// The open of the log reports a file that cannot be read.
-		if err := checkUnlocked(fsys, filepath.Join(dir, e.Name())); errors.Is(err, vfs.ErrLocked) {
+		if err := checkUnlocked(fsys, filepath.Join(dir, layout.LogName(base))); errors.Is(err, vfs.ErrLocked) {
 			return 0, err
 		}
-		segments++
 	}
-	return segments, err
+	return len(bases), err
 }
 
-// Reclaim makes a directory plain again if it was opened only for compactions. It leaves any other alone. A
+// Bases returns the base offsets of the segments in dir, in order.
+func Bases(fsys vfs.FS, dir string) (bases []int64, err error) {
+	entries, err := fsys.ReadDir(dir)
+	for _, e := range entries {
+		if f, _ := layout.ParseFile(e.Name()); f.Kind == layout.Log && f.State == layout.Live {
+			bases = append(bases, f.Base)
+		}
+	}
+	return bases, err
+}
+
+// Reclaim makes a directory plain again if it was opened only for compactions and repairs. It leaves any other alone. A
 // File is about to append at the offset that `next` returns, to the segment `resumed`, or to a new one if that
 // is -1. After a crash the directory is still a valid log, and Reclaim can be called again.
 func Reclaim(fsys vfs.FS, dir string, resumed int64, next func() (int64, error)) (err error) {
@@ -84,7 +94,7 @@ func Reclaim(fsys vfs.FS, dir string, resumed int64, next func() (int64, error))
 		return err
 	}
 	if state.Clean == nil {
-		return fmt.Errorf("the compaction of %s was interrupted: compact it again", dir)
+		return ErrInterrupted
 	}
 	if offset, err := next(); err != nil {
 		return err
@@ -98,13 +108,13 @@ func Reclaim(fsys vfs.FS, dir string, resumed int64, next func() (int64, error))
 	return removeLogFiles(fsys, dir, state.Clean.Segment, resumed)
 }
 
-// removeLogFiles removes what a compaction has added, including an empty last segment that is not resumed.
+// removeLogFiles removes what a compaction or a repair has added, including an empty last segment that is not resumed.
 func removeLogFiles(fsys vfs.FS, dir string, last, resumed int64) error {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
 		return err
 	}
-	derived := []string{layout.ManifestName, layout.LeaderEpochCheckpointName}
+	derived := []string{layout.DurableEndName, layout.ManifestName, layout.LeaderEpochCheckpointName}
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name(), layout.DeletedSuffix) && strings.HasPrefix(e.Name(), "seglog.") { // resume points
 			derived = append(derived, e.Name())

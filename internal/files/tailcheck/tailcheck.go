@@ -13,13 +13,14 @@ import (
 const (
 	lengthAt, lengthEnd = 8, 12
 	crcAt, crcEnd       = 17, 21
-	// Sector divides each position at which the kernel can stop a write.
-	Sector = 512
+	headerSize          = 61
+	// sector divides each position at which the kernel can stop a write.
+	sector = 512
 )
 
-// WasWritten reports whether the write of the bad batch at pos had finished. An interrupted write leaves a batch
+// wasWritten reports whether the write of the bad batch at pos had finished. An interrupted write leaves a batch
 // without its length, which the writer stores last, or only the start of a batch, perhaps with zeros after it.
-func WasWritten(f vfs.File, pos, size int64) (bool, error) {
+func wasWritten(f vfs.File, pos, size int64) (bool, error) {
 	var head [crcEnd]byte
 	if _, err := vfs.ReadFull(f, head[:], pos); err != nil {
 		return false, err
@@ -32,7 +33,7 @@ func WasWritten(f vfs.File, pos, size int64) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if written := min(size, (used+Sector-1)/Sector*Sector); pos+lengthEnd+length <= written {
+	if written := min(size, (used+sector-1)/sector*sector); pos+lengthEnd+length <= written {
 		return true, nil
 	}
 	// The length itself may be damaged. The checksum then matches the data, and the zeros that end the batch.
@@ -40,7 +41,7 @@ func WasWritten(f vfs.File, pos, size int64) (bool, error) {
 	if _, err := io.Copy(sum, io.NewSectionReader(f, pos+crcEnd, max(0, used-pos-crcEnd))); err != nil {
 		return false, err
 	}
-	for end := used; end > pos+crcEnd && end <= min(size, used+Sector); end++ {
+	for end := used; end > pos+crcEnd && end <= min(size, used+sector); end++ {
 		if sum.Sum32() == binary.BigEndian.Uint32(head[crcAt:]) {
 			return true, nil
 		}

@@ -135,8 +135,8 @@ func TestSegmentFilesAreWrittenAgainAfterCompact(t *testing.T) {
 
 func TestCatReportsOverlappingSegments(t *testing.T) {
 	dir := t.TempDir()
-	writeSegmentFile(t, dir, 0)
 	writeSegmentFile(t, dir, 1)
+	writeSegmentFile(t, dir, 0)
 	got := run(t, "cat", dir)
 	require.Equal(t, 3, got.status)
 	require.Contains(t, got.stderr, "segments overlap")
