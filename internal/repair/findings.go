@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/engine/logfiles"
-	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/tailcheck"
 	"github.com/seglog/seglog/internal/verify"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -372,7 +372,7 @@ func (f *findings) hadRecords(ranges []DamagedRange) (bool, error) {
 	last := len(f.dir.Bases) - 1
 	for _, d := range ranges {
 		if d.File == f.name(last) && d.Position+d.Length == f.sizes[last] && !f.writer {
-			tail := rewound.Tail{
+			tail := tailcheck.Tail{
 				FS: f.log.FS, Path: f.path(last), Position: d.Position, Size: f.sizes[last],
 				End: d.FirstOffset, Zeros: d.Kind == "zero_tail",
 			}

@@ -13,9 +13,9 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/internal/base/waiting"
-	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/indexfile"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/tailcheck"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -293,7 +293,7 @@ func (s *segmentCheck) judgeTail(part segment.Part, p *Problem) error {
 	if atEnd, err := s.zeros(part.Position+part.Size, s.end); err != nil || !atEnd {
 		return err
 	}
-	tail := rewound.Tail{FS: s.v.opts.FS, Path: s.path(s.name), Position: part.Position, Size: s.end, End: s.next}
+	tail := tailcheck.Tail{FS: s.v.opts.FS, Path: s.path(s.name), Position: part.Position, Size: s.end, End: s.next}
 	loses, err := tail.LosesRecords(s.v.readHistory().log.Synced())
 	if err != nil || loses {
 		return err

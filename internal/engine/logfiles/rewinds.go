@@ -8,6 +8,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/tailcheck"
 )
 
 // Root returns the log directory that contains the log, or "". The log must be locked.
@@ -69,8 +70,8 @@ func (d *Dir) ledger(root string) rewound.Ledger {
 func (d *Dir) Rewinds() rewound.InLog { return rewound.InLog{FS: d.FS, Path: d.Path} }
 
 // Synced returns what the state, and the checkpoint of a broker that wrote the log last, say about its durable records.
-func (d *Dir) Synced() rewound.Synced {
-	synced := rewound.Synced{Start: d.State.LogStartOffset, End: d.State.DurableEnd}
+func (d *Dir) Synced() tailcheck.Synced {
+	synced := tailcheck.Synced{Start: d.State.LogStartOffset, End: d.State.DurableEnd}
 	if d.State.RecoveryPoint < UnknownOffset {
 		synced.RecoveryPoint = d.State.RecoveryPoint
 	}

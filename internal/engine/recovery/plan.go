@@ -11,9 +11,9 @@ import (
 
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/replay"
-	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/files/resume"
+	"github.com/seglog/seglog/internal/files/tailcheck"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -194,7 +194,7 @@ func (l *Log) reaches(s *segment.Segment, r segment.Recovery) error {
 // RequiredEnd returns an offset that the log must reach, if its valid batches end in s as r says. It exceeds the durable
 // end if the writer has left other evidence of a later batch.
 func (l *Log) RequiredEnd(s *segment.Segment, r segment.Recovery) (int64, error) {
-	synced := rewound.Synced{Start: l.Files.State.LogStartOffset, End: l.Files.State.DurableEnd}
+	synced := tailcheck.Synced{Start: l.Files.State.LogStartOffset, End: l.Files.State.DurableEnd}
 	end := max(s.NextOffset(), synced.Start)
 	want, err := l.tail(s, r, s.NextOffset()).RequiredEnd(synced, l.Files.WrittenEnd(), !l.Files.Foreign() || l.Files.NotedByFile())
 	if err != nil || end < want {
@@ -222,8 +222,8 @@ func (e *syncedDamage) Error() string {
 func (e *syncedDamage) Unwrap() []error { return []error{e.damage, e.missing} }
 
 // tail describes what recovery would cut from s, whose valid batches end at the offset `end`.
-func (l *Log) tail(s *segment.Segment, r segment.Recovery, end int64) rewound.Tail {
-	return rewound.Tail{FS: l.Files.FS, Path: s.LogPath(), Position: r.Bytes, Size: r.Bytes + r.Cut, End: end, Zeros: r.Zeros}
+func (l *Log) tail(s *segment.Segment, r segment.Recovery, end int64) tailcheck.Tail {
+	return tailcheck.Tail{FS: l.Files.FS, Path: s.LogPath(), Position: r.Bytes, Size: r.Bytes + r.Cut, End: end, Zeros: r.Zeros}
 }
 
 // End returns the offset at which the plan ends the log. Call Prepare first.
