@@ -60,6 +60,9 @@ func (t *Table[V]) round(ctx context.Context) (stable int64, err error) {
 			}
 		}
 		stable, err = t.log.LastStableOffset()
+		if err == nil {
+			err = t.checkHanging(ctx, stable)
+		}
 		if err == nil && t.position > max(stable, t.log.Offsets().Start) {
 			t.discard(errUncommitted)
 		}
@@ -73,6 +76,17 @@ func (t *Table[V]) round(ctx context.Context) (stable int64, err error) {
 			return stable, err
 		}
 	}
+}
+
+// checkHanging returns the error of a read beyond the last stable offset, if a transaction that nothing will end is there.
+func (t *Table[V]) checkHanging(ctx context.Context, stable int64) error {
+	if t.readOnly || stable == t.log.Offsets().End {
+		return nil
+	}
+	if _, err := t.log.Count(ctx, stable, &seglog.IterOptions{To: stable + 1}); errors.Is(err, seglog.ErrTransactionOpen) {
+		return err
+	}
+	return nil
 }
 
 // begin sets the position of an empty table.

@@ -149,9 +149,6 @@ func Open[V any](ctx context.Context, log *seglog.Log, codec Codec[V], opts *Opt
 	t.opts.Interval = cmp.Or(t.opts.Interval, 100*time.Millisecond)
 	t.opts.Logger = cmp.Or(t.opts.Logger, slog.New(slog.DiscardHandler)).With("log", log.Dir())
 	t.readOnly = !errors.Is(log.Refresh(), seglog.ErrOption)
-	if err := checkHanging(ctx, log); err != nil {
-		return nil, fmt.Errorf("open table: %w", err)
-	}
 	if err := t.load(ctx); err != nil {
 		return nil, fmt.Errorf("open table: %w", err)
 	}
@@ -312,16 +309,4 @@ func signal(c chan struct{}) {
 	case c <- struct{}{}:
 	default:
 	}
-}
-
-// checkHanging returns the error of a read beyond the last stable offset, if a transaction that nothing will end is there.
-func checkHanging(ctx context.Context, log *seglog.Log) error {
-	stable, err := log.LastStableOffset()
-	if err != nil {
-		return err
-	}
-	if _, err := log.Count(ctx, stable, &seglog.IterOptions{To: stable + 1}); errors.Is(err, seglog.ErrTransactionOpen) {
-		return err
-	}
-	return nil
 }
