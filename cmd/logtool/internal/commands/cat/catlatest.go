@@ -10,6 +10,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/record"
 )
@@ -157,7 +158,7 @@ func (l *latest) collect(ctx context.Context) error {
 		switch nowStable, err := l.log.LastStableOffset(); {
 		case err != nil:
 			return err
-		case errors.Is(check.Cause, seglog.ErrTombstoneExpired):
+		case fault.IsMissed(check.Cause):
 			l.forget()
 			l.next = max(l.first, at.Start)
 			l.beginChecks()

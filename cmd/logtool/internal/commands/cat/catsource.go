@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -237,27 +238,33 @@ func (s *source) batches(ctx context.Context, from, to int64, times app.Times, t
 				return err
 			}
 		}
-		if !errors.Is(failed, seglog.ErrTombstoneExpired) {
+		if !fault.IsMissed(failed) {
 			return failed
 		}
-		s.missedTombstone(from)
+		s.missedTombstone(from, failed)
 	}
 	return nil
 }
 
 // missedTombstone reports a tombstone that has expired during a scan. --latest finds that at its next refresh.
-func (s *source) missedTombstone(position int64) {
+func (s *source) missedTombstone(position int64, cause error) {
 	switch {
 	case s.latest:
 	case s.follow:
-		s.app.Notef("warning: %s: "+tombstoneExpired, s.Name(), position)
+		s.app.Notef("warning: %s: %s", s.Name(), missedText(position, cause))
 		s.toldExpired = true
 	default:
-		s.app.Incomplete("%s: "+tombstoneExpired, s.Name(), position)
+		s.app.Incomplete("%s: %s", s.Name(), missedText(position, cause))
 	}
 }
 
-const tombstoneExpired = "a tombstone has expired before it could be shown, so keys below offset %d may have been deleted"
+func missedText(position int64, cause error) string {
+	what := "a tombstone has expired before it could be shown"
+	if errors.Is(cause, fault.ErrCompactedAndCut) {
+		what = "the log was truncated after a compaction"
+	}
+	return fmt.Sprintf("%s, so keys below offset %d may have been deleted", what, position)
+}
 
 // damaged reports damage immediately, so that the message appears where the records are missing.
 func (s *source) damaged(err error) {
@@ -415,7 +422,7 @@ func (s *source) refresh() (seglog.PositionCheck, error) {
 	failed := s.log.Refresh()
 	check, err := s.log.CheckPosition(s.next, s.revision)
 	if err == nil && s.scanning != "" && !errors.Is(check.Cause, seglog.ErrRecreated) {
-		if read, _ := s.log.CheckPosition(s.next, s.scanning); errors.Is(read.Cause, seglog.ErrTruncated) {
+		if read, _ := s.log.CheckPosition(s.next, s.scanning); errors.As(read.Cause, new(*seglog.TruncationError)) {
 			check = read
 		}
 	}
@@ -477,8 +484,8 @@ func (s *source) catchUp() error {
 		s.app.Notef("%soffsets %d to %d were deleted before they could be shown", prefix, position, s.next-1)
 		s.awaited = -1
 	}
-	if errors.Is(check.Cause, seglog.ErrTombstoneExpired) && !s.toldExpired {
-		s.app.Notef("%s"+tombstoneExpired, prefix, position)
+	if fault.IsMissed(check.Cause) && !s.toldExpired {
+		s.app.Notef("%s%s", prefix, missedText(position, check.Cause))
 	}
 	s.toldExpired = false
 	return nil
