@@ -9,6 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/segment"
 )
 
 // This file has the check of a reader's position. Package revisions makes the decisions.
@@ -193,6 +194,19 @@ func (l revised) StableAt(end int64) int64 {
 		return max(t.FirstOffset, min(l.logStart(), end))
 	}
 	return end
+}
+
+func (l revised) AbortedAcross(position int64) (_ []segment.AbortedTxn, decided bool) {
+	if !l.files.LastState().Producers && !l.mayHaveProducers() {
+		return nil, true
+	}
+	if stable, err := l.LastStableOffset(); err != nil || stable < position || position < l.view.Load().LocalStart() {
+		return nil, false
+	} else if position >= l.writes.End() {
+		return nil, true
+	}
+	aborted, err := l.reader.AbortedAcross(position)
+	return aborted, err == nil
 }
 
 // mayHaveProducers is false if the log is known to have had no producer.

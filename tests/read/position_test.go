@@ -231,6 +231,27 @@ func TestATruncationAboveTheReaderCanChangeWhatItHasRead(t *testing.T) {
 	require.ErrorContains(t, check.Cause, "truncated after a compaction")
 }
 
+func TestAMarkerThatIsLostAndWrittenAgainConcernsAReaderOnlyIfItDiffers(t *testing.T) {
+	for _, first := range []seglog.TransactionResult{seglog.Commit, seglog.Abort} {
+		for _, again := range []seglog.TransactionResult{seglog.Commit, seglog.Abort} {
+			c := newChanging(t)
+			c.put("ann")
+			producer := &testkit.Producer{T: t, Log: c.log, ID: 1}
+			_, err := c.log.Append([]seglog.Record{testkit.KV("cy", "1")}, &seglog.AppendOptions{Producer: &seglog.Producer{ID: 1, Transactional: true}})
+			require.NoError(t, err)
+			c.put("bob")
+			restore := c.backUp()
+			producer.End(first)
+			revision := c.log.Revision(3)
+			c.replace(restore)
+			require.EqualValues(t, 1, checkPosition(t, c.log, 3, revision).Offset, "the transaction is open")
+			producer.Log = c.log
+			producer.End(again)
+			require.Equal(t, map[bool]int64{true: 3, false: 1}[first == again], checkPosition(t, c.log, 3, revision).Offset, "%v, then %v", first, again)
+		}
+	}
+}
+
 func TestAReaderThatBeganDuringAnErasureLearnsOfItAfterACrash(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l := testkit.OpenLog(t, "log", seglog.Options{FS: disk.FS()})

@@ -52,7 +52,9 @@ func (cur *cursor) checkRevision(p *partition, has copied) error {
 		switch {
 		case errors.Is(check.Cause, seglog.ErrRecreated):
 			return fmt.Errorf("%w: the source's log was created again, or is another one than before", ErrDiverged)
-		case errors.As(check.Cause, &cut) && cut.TruncatedTo < has.end:
+		case errors.As(check.Cause, &cut) && awaitsMarker(p, cur.Revision, position):
+			return nil
+		case cut.TruncatedTo < has.end:
 			return fmt.Errorf("%w: the source may have another record at offset %d than the copy: it was truncated, or an older copy was put back",
 				ErrDiverged, max(cut.TruncatedTo, p.bounds.Start))
 		case errors.Is(check.Cause, seglog.ErrTombstoneExpired) && !has.empty:
@@ -78,6 +80,15 @@ func (cur *cursor) checkRevision(p *partition, has copied) error {
 			renewed = log.Revision(position)
 		}
 	}
+}
+
+// awaitsMarker reports whether the source has all copied records, but has lost the marker of a transaction among them.
+// Its coordinator will write that again, and nothing can be copied until then.
+func awaitsMarker(p *partition, revision string, position int64) bool {
+	log := p.log.local()
+	replaced, _ := log.ReplacedSince(revision)
+	stable, err := log.LastStableOffset()
+	return err == nil && stable < position && position <= min(replaced, log.Offsets().End)
 }
 
 // expiredError matches ErrOvertaken and seglog.ErrTombstoneExpired.

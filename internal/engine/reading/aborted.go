@@ -43,6 +43,22 @@ func (l *Reader) abortedFrom(dst []segment.AbortedTxn, v *View, s *segment.Segme
 	return replay.Listed(dst, v.Set, first, from, to, l.acquireHere)
 }
 
+// AbortedAcross returns the aborted transactions that begin below an offset, and have their marker at or after it. The
+// offset must not be offloaded.
+func (l *Reader) AbortedAcross(offset int64) ([]segment.AbortedTxn, error) {
+	v := l.View.Load()
+	s := v.Set.Floor(offset)
+	if s == nil {
+		return nil, ErrStale
+	}
+	if err := l.acquireHere(s); err != nil {
+		return nil, err
+	}
+	defer s.Release()
+	aborted, err := l.abortedFrom(nil, v, s, offset, offset+1, tier.Access{})
+	return slices.DeleteFunc(aborted, func(t segment.AbortedTxn) bool { return t.FirstOffset >= offset || t.LastOffset < offset }), err
+}
+
 // NotAborted returns false if the record at offset was aborted by a marker with an offset < end.
 func (l *Reader) NotAborted(offset, end int64) (bool, error) {
 	r := lookup.Get()

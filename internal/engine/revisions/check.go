@@ -1,12 +1,15 @@
 package revisions
 
 import (
+	"encoding/binary"
 	"math/rand/v2"
 	"slices"
 
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/segment"
 )
 
 // Checked is a log in which positions are checked.
@@ -23,6 +26,9 @@ type Checked interface {
 	NextRecord(position int64) int64
 	// StableAt returns the last stable offset that the log would have if it ended at an offset. It may read a segment.
 	StableAt(end int64) int64
+	// AbortedAcross returns the aborted transactions that have a record below a position, and their marker at or after
+	// it. The result `decided` is false if such a transaction is open, or if they cannot be read.
+	AbortedAcross(position int64) (_ []segment.AbortedTxn, decided bool)
 }
 
 // Revision is what a reader knew of a log when it was at a position. The package comment describes its text.
@@ -31,6 +37,7 @@ type Revision struct {
 	truncations int64
 	read, end   mark  // at the position, and at the log end
 	next        int64 // the offsets from the position up to here have no committed record
+	outcomes    int64 // see outcomesAt
 	harmless    int64 // the reader has no value that a tombstone below this offset deletes
 	clean       int64 // compaction may have removed records before the reader got them, for newer ones below this offset
 	cut         int64 // checkpoint.State.ExpiredByCut
@@ -44,6 +51,7 @@ const unknown = -1
 // first dirty offset, so that reader will see no value that a tombstone there deletes.
 func Begin(l Checked) Revision {
 	r := begin(l)
+	r.outcomes = unknown
 	r.read = mark{next: l.Start(), last: sample{offset: -1}, epoch: unknown, writer: manifest.Writer{ID: unknown}}
 	return r
 }
@@ -101,7 +109,7 @@ func Of(l Checked, position int64) Revision {
 }
 
 func (r Revision) at(l Checked, position int64) Revision {
-	r.read, r.next = r.end, l.NextRecord(position)
+	r.read, r.next, r.outcomes = r.end, l.NextRecord(position), outcomesAt(l, position)
 	if position != r.end.next {
 		r.read = markAt(l, position)
 	}
@@ -138,7 +146,7 @@ func Check(l Checked, position int64, was Revision) Changes {
 	c := Changes{End: l.End()}
 	c.Kept, c.Recreated = was.replaced(l, position, c.End)
 	if pending := now.truncations == was.truncations && l.Manifest().Truncations > now.truncations; !pending {
-		c.Kept = decided(l, c.Kept, c.End)
+		c.Kept = was.decided(l, position, c.Kept, c.End)
 	}
 	st := l.Latest()
 	c.Start = l.Start()
@@ -175,9 +183,22 @@ func Check(l Checked, position int64, was Revision) Changes {
 // misses reports whether a reader at a position may need a tombstone that has expired.
 func misses(expired, position, harmless int64) bool { return expired > max(position, harmless) }
 
-// decided lowers an offset from which records were replaced to the first transaction that has lost its marker.
-func decided(l Checked, kept, end int64) int64 {
-	if kept == 0 || kept > end {
+// outcomesAt returns a checksum of the outcomes that the markers from a position on give to earlier records, or unknown.
+func outcomesAt(l Checked, position int64) (sum int64) {
+	aborted, decided := l.AbortedAcross(position)
+	if !decided {
+		return unknown
+	}
+	for _, t := range aborted { // in any order
+		sum ^= 1 + int64(crc32c.Sum(binary.AppendVarint(nil, t.FirstOffset)))
+	}
+	return sum
+}
+
+// decided lowers an offset from which records were replaced to the first transaction that has lost its marker. It
+// leaves the offset if the markers were written again, and give the reader's records the same outcomes.
+func (r Revision) decided(l Checked, position, kept, end int64) int64 {
+	if kept == 0 || kept > end || position == r.read.next && kept >= position && r.outcomes != unknown && r.outcomes == outcomesAt(l, position) {
 		return kept
 	}
 	return l.StableAt(kept)

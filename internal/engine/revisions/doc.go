@@ -41,6 +41,7 @@
 //	17  how many records number 18 covers. That checksum is compared only if the batch still has them all
 //	18  the CRC-32 of the records of that batch, up to that offset (15)
 //	19  an offset up to which the offsets from the position on have no committed record (10)
+//	20  a checksum of the aborted transactions that span the position, or -1 if one was open; see outcomesAt
 //
 // Unless the position is the log end, the numbers 10 to 18 follow once more, for the log end. From each of the first
 // six, its value for the position is subtracted.

@@ -71,6 +71,8 @@ func (l *log) Expired() int64                  { return 0 }
 func (l *log) Harmless() int64                 { return 0 }
 func (l *log) NextRecord(position int64) int64 { return position }
 
+func (l *log) AbortedAcross(int64) ([]segment.AbortedTxn, bool) { return nil, true }
+
 func (l *log) StableAt(end int64) int64 { return end }
 
 func (l *log) LeaderEpochAt(offset int64) int32 {
@@ -150,7 +152,7 @@ var storedTexts = map[string]string{
 	"0.7.0":  "1 0 5 4017081418 0",
 	"0.9.0":  "1 0 5 4017081418 0 4017081418 5 1",
 	"0.10.1": "1 0 5 4017081418 0 4017081418 5 1 6 6 0 0 0",
-	"0.11.0": "r1AgAAAAAAAAAADAAAAAqUsf72HQACAACIKyGc",
+	"0.11.0": "r1AgAAAAAAAAAADAAAAAqUsf72HQACAAAAjR5Ltw",
 }
 
 func TestTextsOfAllReleases(t *testing.T) {

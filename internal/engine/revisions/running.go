@@ -155,7 +155,7 @@ func (r Running) Resume(p Partition, s Stored) Update {
 		}
 		end := l.End()
 		kept, recreated := was.replaced(l, s.Position, end)
-		kept = decided(l, kept, end)
+		kept = was.decided(l, s.Position, kept, end)
 		if kept < was.clean && was.log.Manifest != l.Identity().Manifest { // a restored log has records that the reader never got
 			kept = 0
 		}

@@ -26,7 +26,7 @@ func (r *Revision) numbers() []number {
 		{&r.truncations, nil}, {&r.erasures, nil}, {&r.harmless, nil}, {&r.clean, &r.harmless}, {&r.cut, nil},
 	}
 	all = append(all, r.read.numbers(new(mark))...)
-	all = append(all, number{&r.next, &r.read.next})
+	all = append(all, number{&r.next, &r.read.next}, number{&r.outcomes, nil})
 	return append(all, r.end.numbers(&r.read)...)
 }
 
@@ -99,7 +99,7 @@ func (r *Revision) scan(fields []string) bool {
 		return false
 	}
 	k, s := &r.read, &r.read.last
-	k.next, k.writer.ID, k.writer.Offset = unknown, unknown, unknown
+	k.next, k.writer.ID, k.writer.Offset, r.outcomes = unknown, unknown, unknown, unknown
 	values := []*int64{
 		&r.log.Origin, &r.truncations, &s.offset, &s.batch, &k.epoch, &s.record, &s.first, &s.count,
 		&k.next, &r.next, &r.harmless, &r.erasures, &k.writer.ID,
