@@ -145,13 +145,17 @@ func escape(s, except string) string {
 	return b.String()
 }
 
-// shortened elides the middle of a long message. Only quoted input makes a message that long.
+// shortened elides the middle of each long line. Only quoted input makes a line that long. It keeps all lines, because
+// an error has one for each partition or file that has failed.
 func shortened(message string) string {
 	const end = 700
-	if len(message) <= 3*end {
-		return message
+	lines := strings.Split(message, "\n")
+	for i, line := range lines {
+		if len(line) > 3*end {
+			lines[i] = strings.ToValidUTF8(line[:end]+" ... "+line[len(line)-end:], "")
+		}
 	}
-	return strings.ToValidUTF8(message[:end]+" ... "+message[len(message)-end:], "")
+	return strings.Join(lines, "\n")
 }
 
 // Escaped returns s unchanged if it is printable, and otherwise as a quoted Go string.
