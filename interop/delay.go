@@ -19,6 +19,7 @@ type LongLink struct {
 	target atomic.Value // a string
 	delay  atomic.Int64 // in one direction
 	filter atomic.Pointer[func([]byte) bool]
+	lose   atomic.Pointer[func([]byte) bool]
 }
 
 // StartLongLink listens until the test ends. See BrokerOptions.Link.
@@ -45,6 +46,23 @@ func (l *LongLink) SetRoundTrip(d time.Duration) { l.delay.Store(int64(d / 2)) }
 // Filter makes new connections call `pass` with each Kafka request, without its length. The request waits until
 // that call returns. If the result is false, the connection is closed instead.
 func (l *LongLink) Filter(pass func(request []byte) bool) { l.filter.Store(&pass) }
+
+// LoseAnswers makes new connections call `from` with each Kafka request, as Filter does. Once the result is true, that
+// connection passes only requests.
+func (l *LongLink) LoseAnswers(from func(request []byte) bool) { l.lose.Store(&from) }
+
+// mutedConn discards what is written to it while `muted` is set.
+type mutedConn struct {
+	net.Conn
+	muted atomic.Bool
+}
+
+func (c *mutedConn) Write(p []byte) (int, error) {
+	if c.muted.Load() {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
 
 // filteredConn reads whole requests, and shows each to a filter first.
 type filteredConn struct {
@@ -75,6 +93,15 @@ func (l *LongLink) serve(near net.Conn) {
 	}
 	if pass := l.filter.Load(); pass != nil {
 		near = &filteredConn{Conn: near, pass: *pass}
+	}
+	if from := l.lose.Load(); from != nil {
+		conn := &mutedConn{Conn: near}
+		near = &filteredConn{Conn: conn, pass: func(request []byte) bool {
+			if (*from)(request) {
+				conn.muted.Store(true)
+			}
+			return true
+		}}
 	}
 	go l.pass(near, far)
 	l.pass(far, near)

@@ -47,8 +47,6 @@ const (
 type series struct {
 	// urgent applies leaderPatience even if all partitions lack a leader.
 	urgent bool
-	// patient waits for each partition as long as for a single one, in place of leaderPatience.
-	patient bool
 	// steps returns the number of steps of a partition, which is at least 1.
 	steps func(*Partition) int
 	// size, if not nil, returns the bytes that a partition adds to the request of a step.
@@ -72,7 +70,7 @@ func (c *Client) askLeaders(ctx context.Context, parts []*Partition, build func(
 // askInOrder sends the requests of a series to the leaders of the partitions, and follows changes of
 // leadership. It returns the errors of single partitions, and an error if no partition was answered.
 func (c *Client) askInOrder(ctx context.Context, parts []*Partition, s series) (map[*Partition]error, error) {
-	run := &seriesRun{series: s, next: map[*Partition]int{}, failed: map[*Partition]error{}}
+	run := s.begin()
 	pending, began := parts, c.throttle.Now()
 	if len(parts) == 0 {
 		return run.failed, nil
@@ -84,17 +82,13 @@ func (c *Client) askInOrder(ctx context.Context, parts []*Partition, s series) (
 				return err
 			}
 		}
-		calls := run.plan(pending)
-		c.send(ctx, calls)
-		for _, ofLeader := range calls {
-			run.readResponses(ofLeader)
-		}
+		run.attempt(ctx, c, pending)
 		pending = slices.DeleteFunc(slices.Clone(pending), func(p *Partition) bool {
 			err := run.failed[p]
-			return err == nil || !passing(err) && !isTimeout(err) && !errors.Is(err, context.Canceled) || relocated && p.leaderless && p.Leader < 0 || c.givesUpOn(p.Leader)
+			return err == nil || !repeatable(err) || relocated && p.leaderless && p.Leader < 0 || c.givesUpOn(p.Leader)
 		})
 		noLeaders := !slices.ContainsFunc(pending, func(p *Partition) bool { return p.Leader >= 0 })
-		if len(pending) == 0 || !s.patient && (run.finished > 0 || s.urgent && noLeaders) && c.throttle.Since(began) > leaderPatience {
+		if len(pending) == 0 || (run.finished > 0 || s.urgent && noLeaders) && c.throttle.Since(began) > leaderPatience {
 			for _, p := range pending {
 				if !isAnswer(run.failed[p]) { // its broker is away, and the metadata does not know that yet
 					run.failed[p] = again{run.failed[p]}
@@ -120,12 +114,37 @@ func (c *Client) askInOrder(ctx context.Context, parts []*Partition, s series) (
 	return run.failed, nil
 }
 
-// seriesRun is the state of one askInOrder.
+// askOnce is like askInOrder, but repeats nothing.
+func (c *Client) askOnce(ctx context.Context, parts []*Partition, s series) map[*Partition]error {
+	run := s.begin()
+	run.attempt(ctx, c, parts)
+	return run.failed
+}
+
+// repeatable reports whether a partition's error leaves it to Client.retry whether to try again.
+func repeatable(err error) bool {
+	return passing(err) || isTimeout(err) || errors.Is(err, context.Canceled)
+}
+
+// seriesRun is the state of one askInOrder or askOnce.
 type seriesRun struct {
 	series
 	next     map[*Partition]int   // the first step that has not succeeded
 	failed   map[*Partition]error // has no entry once all steps have succeeded
 	finished int
+}
+
+func (s series) begin() *seriesRun {
+	return &seriesRun{series: s, next: map[*Partition]int{}, failed: map[*Partition]error{}}
+}
+
+// attempt sends the remaining steps of the partitions once.
+func (r *seriesRun) attempt(ctx context.Context, c *Client, parts []*Partition) {
+	calls := r.plan(parts)
+	c.send(ctx, calls)
+	for _, ofLeader := range calls {
+		r.readResponses(ofLeader)
+	}
 }
 
 // call is one request to a leader, and its outcome.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -28,12 +27,12 @@ type Partition struct {
 
 	topicID            [16]byte
 	start, stable, end int64
-	epoch              int32     // the leader epoch at `end`, or -1
-	sequence           int32     // of the next record to append
-	appended           time.Time // when the leader last acknowledged all batches of Client.Append
-	leaderless         bool      // the last request has found no leader, so the next one does not wait for it
-	sampled            int64     // the offset below which skipTo has last sampled batches
-	untimed            bool      // one of them lacked its largest timestamp
+	epoch              int32      // the leader epoch at `end`, or -1
+	sequence           int32      // of the next record to append
+	appended           lastAppend // zero before the first
+	leaderless         bool       // the last request has found no leader, so the next one does not wait for it
+	sampled            int64      // the offset below which skipTo has last sampled batches
+	untimed            bool       // one of them lacked its largest timestamp
 }
 
 func (p *Partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Number) }
@@ -70,6 +69,10 @@ type offsetQuery struct {
 
 // listOffsets runs the queries in each partition, in their order.
 func (c *Client) listOffsets(ctx context.Context, parts []*Partition, queries ...offsetQuery) (map[*Partition]error, error) {
+	return c.askInOrder(ctx, parts, c.offsetSeries(queries...))
+}
+
+func (c *Client) offsetSeries(queries ...offsetQuery) series {
 	build := func(step int, asked answers) kmsg.Request {
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.TimeoutMillis = c.timeoutMillis()
@@ -101,7 +104,7 @@ func (c *Client) listOffsets(ctx context.Context, parts []*Partition, queries ..
 			}
 		}
 	}
-	return c.askInOrder(ctx, parts, series{steps: func(*Partition) int { return len(queries) }, build: build, read: read})
+	return series{steps: func(*Partition) int { return len(queries) }, build: build, read: read}
 }
 
 // Refresh reads the offsets of partitions, and sets their Err. It returns an error if it reaches none.
@@ -132,24 +135,43 @@ func (p *Partition) OffsetForTime(ctx context.Context, timestamp int64) (at segl
 
 // EndOffsetForEpoch is like seglog.Log.EndOffsetForEpoch. The epoch is -1 also if the broker lacks the request.
 func (p *Partition) EndOffsetForEpoch(ctx context.Context, epoch int32) (seglog.EpochEnd, error) {
-	in := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
-	in.Partition, in.LeaderEpoch = p.Number, epoch
-	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
-	req.ReplicaID = -1
-	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: p.Topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{in}}}
 	end := seglog.EpochEnd{Epoch: -1, EndOffset: -1}
-	err := askLeader(ctx, p, req, func(resp *kmsg.OffsetForLeaderEpochResponse) error {
-		return only(resp.Topics, func(t *kmsg.OffsetForLeaderEpochResponseTopic) error {
-			return only(t.Partitions, func(out *kmsg.OffsetForLeaderEpochResponseTopicPartition) error {
-				end = seglog.EpochEnd{Epoch: out.LeaderEpoch, EndOffset: out.EndOffset}
-				return refused(out.ErrorCode, nil)
-			})
-		})
-	})
-	if errors.Is(err, errUnsupported) {
+	failed, err := p.Client.askInOrder(ctx, []*Partition{p}, epochEndSeries(map[*Partition]int32{p: epoch}, func(_ *Partition, found seglog.EpochEnd) { end = found }))
+	if err = cmp.Or(err, failed[p]); errors.Is(err, errUnsupported) {
 		return end, nil
 	}
 	return end, err
+}
+
+// epochEndSeries returns the series that asks where a leader epoch of each partition ends.
+func epochEndSeries(epochs map[*Partition]int32, found func(*Partition, seglog.EpochEnd)) series {
+	build := func(_ int, asked answers) kmsg.Request {
+		req := kmsg.NewPtrOffsetForLeaderEpochRequest()
+		req.ReplicaID = -1
+		for topic, partitions := range asked {
+			t := kmsg.OffsetForLeaderEpochRequestTopic{Topic: topic}
+			for n, p := range partitions {
+				in := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
+				in.Partition, in.LeaderEpoch = n, epochs[p]
+				t.Partitions = append(t.Partitions, in)
+			}
+			req.Topics = append(req.Topics, t)
+		}
+		return req
+	}
+	read := func(_ int, resp kmsg.Response, asked answers, done func(*Partition, error)) {
+		for _, t := range resp.(*kmsg.OffsetForLeaderEpochResponse).Topics {
+			for _, out := range t.Partitions {
+				if p := asked.take(t.Topic, out.Partition); p != nil {
+					if out.ErrorCode == 0 {
+						found(p, seglog.EpochEnd{Epoch: out.LeaderEpoch, EndOffset: out.EndOffset})
+					}
+					done(p, refused(out.ErrorCode, nil))
+				}
+			}
+		}
+	}
+	return series{steps: func(*Partition) int { return 1 }, build: build, read: read}
 }
 
 // DeleteRecords raises the log start offsets of partitions, and returns how many it has raised.

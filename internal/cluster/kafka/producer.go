@@ -179,7 +179,7 @@ func (p *Producer) Send(ctx context.Context, batches map[*Partition][]record.Bat
 		if len(parts) == 0 {
 			return bases, nil
 		}
-		s := p.c.produceSeries(&p.name, batches, first, func(part *Partition, i int, base int64) { bases[part][i] = base })
+		s := p.c.produceSeries(&p.name, batches, first, func(part *Partition, i int, o outcome) { bases[part][i] = o.base })
 		s.urgent = true
 		failed, err := p.c.askInOrder(ctx, parts, s)
 		if err != nil {
@@ -195,8 +195,8 @@ func (p *Producer) Send(ctx context.Context, batches map[*Partition][]record.Bat
 }
 
 // produceSeries returns the series that sends up to maxInFlight batches of each partition, from the index `first`.
-// It calls `stored` for each batch that a leader acknowledges, even if an earlier one has failed.
-func (c *Client) produceSeries(transactionalID *string, batches map[*Partition][]record.Batch, first int, stored func(part *Partition, i int, base int64)) series {
+// It calls `answered` for each batch that a leader answers, even if an earlier one has failed.
+func (c *Client) produceSeries(transactionalID *string, batches map[*Partition][]record.Batch, first int, answered func(part *Partition, i int, o outcome)) series {
 	return series{
 		steps: func(part *Partition) int { return min(len(batches[part])-first, maxInFlight) },
 		size:  func(step int, part *Partition) int { return batches[part][first+step].Size() },
@@ -215,10 +215,9 @@ func (c *Client) produceSeries(transactionalID *string, batches map[*Partition][
 			for _, t := range resp.(*kmsg.ProduceResponse).Topics {
 				for i, out := range t.Partitions {
 					if part := asked.take(t.Topic, out.Partition); part != nil {
-						if out.ErrorCode == 0 {
-							stored(part, first+step, out.BaseOffset)
-						}
-						done(part, produceError(&t.Partitions[i]))
+						err := produceError(&t.Partitions[i])
+						answered(part, first+step, outcome{out.BaseOffset, err})
+						done(part, err)
 					}
 				}
 			}

@@ -36,6 +36,24 @@ func withFaults(t *testing.T, partitions int32, fault func(n int64) server.Fault
 	}))
 }
 
+// goingSilent returns a broker with the topic orders that carries out every request, but answers none from the
+// produce request after the n-th on. It calls `silent` for each of those.
+func goingSilent(t *testing.T, partitions int32, n int64, silent func()) side {
+	var produces atomic.Int64
+	return newSide(t, servertest.WithTopic("orders", partitions), servertest.WithOptions(func(o *server.Options, _ *seglog.DirOptions) {
+		o.Faults = func(kind kmsg.Key) server.Fault {
+			if kind == kmsg.Produce {
+				produces.Add(1)
+			}
+			if produces.Load() <= n {
+				return server.Fault{}
+			}
+			silent()
+			return server.Fault{DropResponse: true}
+		}
+	}))
+}
+
 func appendInTens(t *testing.T, input, url string, flags ...string) result {
 	return runWithInput(t, input, append([]string{"append", url + "/orders", "--key-delim", ":", "--batch", "10"}, flags...)...)
 }
@@ -140,7 +158,7 @@ func TestAppendCountsEachPartitionExactlyAfterARefusal(t *testing.T) {
 
 func TestAppendSaysWhatIsUncertainWhenABrokerStopsAnswering(t *testing.T) {
 	input := numberedLines(0, 1000)
-	s := withFaults(t, 3, func(n int64) server.Fault { return server.Fault{DropResponse: n > 8} })
+	s := goingSilent(t, 3, 8, func() {})
 	got := appendInTens(t, input, s.url, "--timeout", "2s")
 	require.Equal(t, app.StatusFailed, got.status)
 	require.Contains(t, got.stderr, "may or may not be stored")
@@ -151,12 +169,18 @@ func TestAnInterruptedAppendSaysWhatIsUncertain(t *testing.T) {
 	t.Parallel()
 	for _, answers := range []bool{true, false} {
 		ctx, cancel := context.WithCancelCause(t.Context())
-		s := withFaults(t, 3, func(n int64) server.Fault {
-			if n > 8 {
-				cancel(interrupt.Error{Signal: syscall.SIGINT})
-			}
-			return server.Fault{DropResponse: n > 8 && !answers}
-		})
+		signal := func() { cancel(interrupt.Error{Signal: syscall.SIGINT}) }
+		var s side
+		if answers {
+			s = withFaults(t, 3, func(n int64) (none server.Fault) {
+				if n > 8 {
+					signal()
+				}
+				return none
+			})
+		} else {
+			s = goingSilent(t, 3, 8, signal)
+		}
 		input := numberedLines(0, 3000)
 		var stdout, stderr strings.Builder
 		env := app.System()

@@ -68,6 +68,7 @@ type lane struct {
 	partition *kafka.Partition // set for a broker
 	builder   record.Builder   // has the pending records, uncompressed
 	size      int              // their approximate size in bytes
+	lines     [2]int           // the input lines of the first and the last of them
 	queued    int              // batches that the sender has not sent yet
 
 	records     int64 // appended
@@ -172,6 +173,10 @@ func (a *appender) add(r *record.Record) error {
 	if err := l.builder.Append(*r); err != nil {
 		return err
 	}
+	if l.size == 0 {
+		l.lines[0] = a.lines + 1
+	}
+	l.lines[1] = a.lines + 1
 	l.size, a.waiting = l.size+size, a.waiting+size
 	if l.builder.Len() >= a.max || l.size >= a.maxBytes {
 		a.flushLane(l)

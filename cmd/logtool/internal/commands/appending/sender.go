@@ -3,6 +3,8 @@ package appending
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -35,7 +37,8 @@ type sender struct {
 
 type queuedBatch struct {
 	record.Batch
-	lane *lane
+	lane  *lane
+	lines [2]int // see lane.lines
 }
 
 // round is the outcome of one call of Client.Append.
@@ -57,7 +60,7 @@ func (s *sender) send(l *lane, batch []byte) error {
 	if err != nil {
 		return err
 	}
-	s.queue, s.queueBytes, l.queued = append(s.queue, queuedBatch{b, l}), s.queueBytes+b.Size(), l.queued+1
+	s.queue, s.queueBytes, l.queued = append(s.queue, queuedBatch{b, l, l.lines}), s.queueBytes+b.Size(), l.queued+1
 	if s.result == nil {
 		s.start()
 	}
@@ -96,10 +99,13 @@ func (s *sender) start() {
 // finish counts the batches that a round has stored, and starts the next round unless it has failed.
 func (s *sender) finish(r round) error {
 	s.result = nil
+	unconfirmed := map[*kafka.Partition][]queuedBatch{}
 	for _, b := range r.sent {
 		if bases := r.bases[b.lane.partition]; len(bases) > 0 {
 			b.lane.appended(bases[0], int(b.Count()))
 			r.bases[b.lane.partition] = bases[1:]
+		} else {
+			unconfirmed[b.lane.partition] = append(unconfirmed[b.lane.partition], b)
 		}
 	}
 	if r.took > usualRound {
@@ -110,5 +116,21 @@ func (s *sender) finish(r round) error {
 	if r.err == nil && len(s.queue) > 0 {
 		s.start()
 	}
-	return r.err
+	return withLines(r.err, unconfirmed)
+}
+
+// withLines adds to the error of each partition where its records in doubt are in the input.
+func withLines(err error, unconfirmed map[*kafka.Partition][]queuedBatch) error {
+	joined, ok := err.(interface{ Unwrap() []error })
+	if !ok {
+		return err
+	}
+	errs := slices.Clone(joined.Unwrap())
+	for i, err := range errs {
+		if failed, ok := errors.AsType[*kafka.AppendError](err); ok && len(failed.InDoubt) > 0 {
+			own := unconfirmed[failed.Partition]
+			errs[i] = fmt.Errorf("%w: this partition's records from input line %d to %d", err, own[0].lines[0], own[len(failed.InDoubt)-1].lines[1])
+		}
+	}
+	return errors.Join(errs...)
 }
