@@ -176,7 +176,7 @@ func following(t *testing.T, l *seglog.Log) step {
 }
 
 func tabling(t *testing.T, l *seglog.Log) step {
-	latest, err := table.Open(t.Context(), l, table.JSON[int64](), nil)
+	latest, err := table.Open(t.Context(), l, table.JSON[int64](), &table.Options{Interval: time.Hour}) // a running refresh would be counted
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, latest.Close()) })
 	return func(n int64) {

@@ -1186,5 +1186,7 @@ func describeManifest(t *testing.T, disk *logtest.Disk, path string) string {
 	for i := range m.Segments {
 		m.Segments[i].Changed = 0
 	}
-	return string(m.Encode())
+	_, created := m.Origin(0) // the first edit has its id, which is random too
+	edits := strings.SplitN(string(m.Encode()), "\n", 3)
+	return fmt.Sprintln(m.Number, m.Rebuilt, m.Shipped, created) + edits[2]
 }
