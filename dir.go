@@ -345,11 +345,12 @@ func (d *Dir) readEntries() (parts []*partition, others []PartitionInfo, err err
 	if err != nil {
 		return nil, nil, err
 	}
+	parse := logfiles.FolderParser(d.opts.FS, d.path)
 	for _, e := range entries {
 		if layout.ReservedDir(e.Name()) || !vfs.IsDir(d.opts.FS, d.path, e) {
 			continue
 		}
-		name, err := layout.ParseDir(e.Name())
+		name, err := parse(e.Name())
 		info := PartitionInfo{Topic: name.Topic, Partition: name.Partition, Name: e.Name(), Err: err}
 		switch {
 		case err != nil:
@@ -395,7 +396,9 @@ func (d *Dir) EnsurePartition(topic string, n int32) (*Log, error) {
 		l, err = d.CreatePartition(topic, n, nil)
 	}
 	if errors.Is(err, ErrPartitionExists) { // another goroutine created the partition first
-		return d.Partition(topic, n)
+		if l, again := d.Partition(topic, n); !errors.Is(again, ErrNoPartition) { // or another folder has its name
+			return l, again
+		}
 	}
 	return l, err
 }

@@ -37,7 +37,8 @@
 //
 // Each open adds the partitions that the list lacks. In a server's directory, such a partition must have the
 // id of its topic's listed partitions. If none is listed, it must have the id that more than half of the
-// topic's partitions have.
+// topic's partitions have. A folder that has only files of other kinds is not a partition, unless the list or a
+// checkpoint has it.
 //
 // The state "gone" lasts until the name is used again. "lost" lasts until a repair or a deletion gives the
 // partition up.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
@@ -146,5 +147,6 @@ func (c PromoteConfig) resetLog(path string) error {
 // isPartition reports whether an entry at the top of the directory is a live partition.
 func isPartition(r *backup.Restore, e fs.DirEntry) bool {
 	name, err := layout.ParseDir(e.Name())
-	return err == nil && name.State == layout.Live && !layout.ReservedDir(e.Name()) && vfs.IsDir(r.FS, r.Target, e)
+	return err == nil && name.State == layout.Live && !layout.ReservedDir(e.Name()) && vfs.IsDir(r.FS, r.Target, e) &&
+		!logfiles.HasOnlyOtherFiles(r.FS, filepath.Join(r.Target, e.Name()))
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
@@ -48,9 +49,10 @@ func (c *check) contents() error {
 		c.access(layout.MetaPropertiesName, false)
 		c.space()
 	}
+	parse := logfiles.FolderParser(c.fsys, c.Path)
 	for _, e := range entries {
 		if vfs.IsDir(c.fsys, c.Path, e) {
-			c.subdirectory(e.Name())
+			c.subdirectory(e.Name(), parse)
 		}
 	}
 	return nil

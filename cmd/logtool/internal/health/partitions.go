@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/engine/journal"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -19,8 +20,8 @@ import (
 
 const journalPending = "a crash has left this journal, and it may have records that the partitions lack"
 
-func (c *check) subdirectory(name string) {
-	p, err := layout.ParseDir(name)
+func (c *check) subdirectory(name string, parse func(folder string) (layout.Dir, error)) {
+	p, err := parse(name)
 	switch {
 	case name == brokermeta.DirName:
 		c.metadataLog()
@@ -36,6 +37,8 @@ func (c *check) subdirectory(name string) {
 			c.add(seglog.Warning, "journal_pending", name, fix, journalPending)
 		}
 	case layout.ReservedDir(name):
+	case errors.Is(err, logfiles.ErrOtherFolder) && c.Broker:
+		c.add(seglog.Warning, "foreign_directory", name, c.moveOut(name), err.Error()+": the broker will take it for one")
 	case err != nil && c.Broker:
 		c.stops("foreign_directory", name, c.moveOut(name), "this directory is not named TOPIC-NUMBER")
 	case err != nil && c.holdsLog(name):

@@ -65,6 +65,7 @@ func Find(a *app.App, path string) (*Dir, bool, error) {
 	d.used = sync.OnceValue(d.readUsed)
 	d.settingsErr = sync.OnceValue(d.checkSettings)
 	d.groups = sync.OnceValue(d.readGroups)
+	parse := logfiles.FolderParser(a.FS, path)
 	for _, e := range entries {
 		if f, ok := layout.ParseFile(e.Name()); ok && !e.IsDir() {
 			if f.Kind == layout.Log {
@@ -73,23 +74,23 @@ func Find(a *app.App, path string) (*Dir, bool, error) {
 			d.Marked = d.Marked || f.Kind == layout.RecoveryPoint || f.Kind == layout.MetaProperties || f.Kind == layout.KRaftBootstrap
 		}
 		d.Marked = d.Marked || e.Name() == topicfile.Name || e.Name() == partitionlist.FileName
-		d.add(e)
+		d.add(e, parse)
 	}
 	slices.SortFunc(d.Partitions, compareDirs)
 	return d, d.Marked || len(d.Partitions) > 0, nil
 }
 
-func (d *Dir) add(e fs.DirEntry) {
+func (d *Dir) add(e fs.DirEntry, parse func(folder string) (layout.Dir, error)) {
 	if !vfs.IsDir(d.App.FS, d.Path, e) {
 		return
 	}
-	name, err := layout.ParseDir(e.Name())
+	name, err := parse(e.Name())
 	switch {
 	case layout.ReservedDir(e.Name()):
 		if err == nil {
 			d.metadata = append(d.metadata, name)
 		}
-	case err != nil: // not a partition name
+	case err != nil: // not a partition
 		d.Others = append(d.Others, otherDir{e.Name(), "unknown"})
 	case name.State == layout.Live:
 		d.Partitions = append(d.Partitions, name)
