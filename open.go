@@ -113,6 +113,9 @@ func (l *Log) open() (opened *Log, err error) {
 	if err = l.files.Claim(o.plan); err == nil {
 		err = l.claimStore(o.remote, l.lacksLocally(o.remote, o.found))
 	}
+	if isLoss(err) && l.files.IsCopyOfOpenLog() {
+		err = fmt.Errorf("%w; if the log was running while it was copied here, copy it with logtool backup instead", err)
+	}
 	if err == nil && l.source != nil {
 		l.files.Ships = l.files.Ships || l.shipping.to != nil
 		err = o.compare(nil) // the store is claimed only now

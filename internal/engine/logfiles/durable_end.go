@@ -49,6 +49,11 @@ func (d *Dir) readDurableEnd() (int64, error) {
 // NotedByFile reports whether a segment.File has noted the durable end, and has not closed the last segment.
 func (d *Dir) NotedByFile() bool { return d.found.note != nil && d.found.note.Manifest == 0 }
 
+// IsCopyOfOpenLog reports whether the log's note was written in another directory, and no clean close has followed.
+func (d *Dir) IsCopyOfOpenLog() bool {
+	return !d.wasClosed && d.found.note != nil && d.found.note.Directory != vfs.BirthID(d.FS, d.Path)
+}
+
 // RemoveVoidEnd removes a durable end file that does not bind the log. Call it before the first change of a segment.
 func (d *Dir) RemoveVoidEnd() error {
 	if !d.found.exists || d.found.binds {
