@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -107,7 +108,7 @@ func (l *Log) admitProducerLocked(w *write, b record.Batch, opts *AppendOptions)
 	}
 	d, verdict, err := l.checkProducerLocked(b, origin, opts.firstSequence())
 	if err == nil && !verdict.Duplicate {
-		err = l.checkDoubtLocked(b)
+		err = cmp.Or(l.checkDoubtLocked(b), l.checkAbandonedLocked(b))
 	}
 	if err == nil && opts != nil {
 		err = l.producers.MakeRoom(d, opts.MaxProducers)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/seglog/seglog/internal/base/fault"
+	"github.com/seglog/seglog/record"
 )
 
 // This file finds the transactions at which a read would stop for ever.
@@ -101,4 +102,19 @@ func (l *Log) findAbandoned(chosen func(Transaction) bool) (_ Transaction, found
 		}
 	}
 	return Transaction{}, false
+}
+
+// checkAbandonedLocked refuses the records of a restarted producer while its inherited transaction is open, because the
+// next marker would commit that too. The server leaves this to its coordinator, as Kafka does.
+func (l *Log) checkAbandonedLocked(b record.Batch) error {
+	if l.unstable.Load() >= l.inherited.Load() || b.IsControl() {
+		return nil
+	}
+	p, known := l.producers.Producer(b.ProducerID())
+	abandoned := known && p.CurrentTxnFirstOffset >= 0 && p.LastOffset < l.inheritedBelow() && p.ProducerEpoch < b.ProducerEpoch()
+	if !abandoned || l.owner != nil && l.owner.served() {
+		return nil
+	}
+	return fmt.Errorf("producer %[1]d: %[2]w since offset %[3]d, from its earlier epoch %[4]d; to discard those records, call Log.AbortTransaction(%[1]d, nil)",
+		b.ProducerID(), ErrInvalidTxnState, p.CurrentTxnFirstOffset, p.ProducerEpoch)
 }

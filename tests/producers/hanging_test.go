@@ -210,3 +210,21 @@ func TestAWaitingIterationFailsWhenItReachesAHangingTransaction(t *testing.T) {
 	requireHanging(t, err, 2, 1)
 	require.NotErrorIs(t, err, context.DeadlineExceeded)
 }
+
+func TestARestartedProducerDoesNotCommitItsInterruptedTransaction(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
+	(&testkit.Producer{T: t, Log: l, ID: 7, Txn: true}).Send(1)
+	l = testkit.Reopen(t, l, testkit.Quick)
+	restarted := &testkit.Producer{T: t, Log: l, ID: 7, Epoch: 1, Txn: true}
+	_, err := restarted.Try(2, 0)
+	require.ErrorIs(t, err, seglog.ErrInvalidTxnState)
+	require.ErrorContains(t, err, "Log.AbortTransaction(7, nil)")
+
+	_, err = l.AbortTransaction(7, nil)
+	require.NoError(t, err)
+	restarted.Send(2)
+	restarted.End(seglog.Commit)
+	committed, err := l.Count(t.Context(), 0, nil)
+	require.NoError(t, err)
+	require.EqualValues(t, 2, committed)
+}
