@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/seglog/seglog/internal/base/crc32c"
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/manifest"
@@ -86,7 +87,7 @@ func (l *Log) CheckPosition(position int64, revision string) (PositionCheck, err
 	switch {
 	case cause == nil:
 		return PositionCheck{GoOn, nil, c.Unread, c.Now.String(), c.Unread}, nil
-	case c.Kept == 0, c.Deleted, c.Missed != nil, c.Erased:
+	case c.Kept == 0, c.Deleted, c.Lowered, c.Missed != nil, c.Erased:
 		again := l.readAll(ReadAgain, cause)
 		again.Unread = max(c.Unread, again.Offset)
 		return again, nil
@@ -110,6 +111,9 @@ func causeOf(c revisions.Changes, position int64) error {
 	}
 	if c.Deleted {
 		all = append(all, &OffsetError{Offset: min(position, c.Kept), Start: c.Start, End: c.End})
+	}
+	if c.Lowered {
+		all = append(all, fault.ErrStartLowered)
 	}
 	all = append(all, c.Missed)
 	if c.Erased {

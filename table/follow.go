@@ -108,6 +108,9 @@ func (t *Table[V]) readTo(ctx context.Context, stable int64) error {
 		if valid, err := t.advance(changes, next); !valid {
 			return cmp.Or(err, ctx.Err())
 		}
+		if errors.Is(readErr, seglog.ErrOffsetOutOfRange) && t.position > next { // the deleted offsets had no record
+			continue
+		}
 		if readErr != nil || len(changes) < step {
 			return readErr
 		}

@@ -350,3 +350,31 @@ func TestASnapshotOfAnotherHistoryIsNotUsed(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, map[string]string{"ann": "1", "bob": "2"}, contents(t, open(t, testkit.OpenLog(t, dir, testkit.Compacted), opts)))
 }
+
+func TestATableGetsTheKeysThatARestoreHasBroughtBack(t *testing.T) {
+	dir, backup := filepath.Join(t.TempDir(), "log"), filepath.Join(t.TempDir(), "backup")
+	opts := &table.Options{Snapshot: filepath.Join(t.TempDir(), "snapshot")}
+	l := testkit.OpenLog(t, dir, testkit.Compacted)
+	testkit.AppendEach(t, l, testkit.KV("ann", "1"), testkit.KV("bob", "1"))
+	_, err := l.Backup(t.Context(), backup)
+	require.NoError(t, err)
+	testkit.DeleteBefore(t, l, 1)
+	require.NoError(t, errors.Join(open(t, l, opts).Close(), l.Close(), os.RemoveAll(dir)))
+
+	_, err = seglog.Restore(t.Context(), backup, dir, nil)
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"ann": "1", "bob": "1"}, contents(t, open(t, testkit.OpenLog(t, dir, testkit.Compacted), opts)))
+}
+
+func TestATablePassesADeletedMarker(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), testkit.Compacted)
+	producer := seglog.Producer{ID: 1, Transactional: true}
+	_, err := l.Append([]seglog.Record{testkit.KV("ann", "1")}, &seglog.AppendOptions{Producer: &producer})
+	require.NoError(t, err)
+	_, err = l.EndTransaction(producer, seglog.Commit, nil)
+	require.NoError(t, err)
+	tab := open(t, testkit.OpenBeside(t, l, seglog.Options{}), &table.Options{Interval: time.Hour})
+	testkit.AppendEach(t, l, testkit.KV("bob", "1"))
+	testkit.DeleteBefore(t, l, 2)
+	require.Equal(t, "1", contents(t, tab)["bob"])
+}

@@ -17,6 +17,7 @@ var (
 	ErrRecreated        = fmt.Errorf("%w: the partition was deleted and created again", ErrOffsetOutOfRange)
 	ErrTombstoneExpired = errors.New("compaction has removed a tombstone before it was read")
 	ErrInvalidRevision  = errors.New("the text is no revision")
+	ErrStartLowered     = fmt.Errorf("%w: the log has records again that were deleted before the reader began", ErrOffsetOutOfRange)
 	ErrErased           = errors.New("records were erased after they were read")
 	ErrOption           = errors.New("invalid option")
 	ErrNotALog          = errors.New("not a log directory")

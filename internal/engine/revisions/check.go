@@ -42,6 +42,7 @@ type Revision struct {
 	clean       int64 // compaction may have removed records before the reader got them, for newer ones below this offset
 	cut         int64 // checkpoint.State.ExpiredByCut
 	erasures    int64
+	began       int64 // the log start when the reader began, or 0
 }
 
 // unknown stands for a number that a revision does not have.
@@ -51,8 +52,8 @@ const unknown = -1
 // first dirty offset, so that reader will see no value that a tombstone there deletes.
 func Begin(l Checked) Revision {
 	r := begin(l)
-	r.outcomes = unknown
-	r.read = mark{next: l.Start(), last: sample{offset: -1}, epoch: unknown, writer: manifest.Writer{ID: unknown}}
+	r.outcomes, r.began = unknown, l.Start()
+	r.read = mark{next: r.began, last: sample{offset: -1}, epoch: unknown, writer: manifest.Writer{ID: unknown}}
 	return r
 }
 
@@ -127,6 +128,8 @@ type Changes struct {
 	Recreated bool
 	// Deleted says that records which the reader has yet to read are below the log start.
 	Deleted bool
+	// Lowered says that the log start is below the offset at which the reader began.
+	Lowered bool
 	// Missed is nil unless the reader may have other values than the log, because of what compaction has removed.
 	Missed error
 	// Erased says that the reader may have a record which has been erased.
@@ -150,6 +153,7 @@ func Check(l Checked, position int64, was Revision) Changes {
 	}
 	st := l.Latest()
 	c.Start = l.Start()
+	now.began, c.Lowered = min(was.began, c.Kept), c.Start < min(was.began, c.Kept)
 	from := min(position, c.Kept)
 	if position == was.read.next {
 		c.Deleted = min(max(position, was.next), c.Kept) < c.Start

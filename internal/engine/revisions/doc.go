@@ -42,6 +42,7 @@
 //	18  the CRC-32 of the records of that batch, up to that offset (15)
 //	19  an offset up to which the offsets from the position on have no committed record (10)
 //	20  a checksum of the aborted transactions that span the position, or -1 if one was open; see outcomesAt
+//	21  the log start when the reader began, or 0 if that is unknown
 //
 // Unless the position is the log end, the numbers 10 to 18 follow once more, for the log end. From each of the first
 // six, its value for the position is subtracted.

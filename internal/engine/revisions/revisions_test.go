@@ -152,7 +152,7 @@ var storedTexts = map[string]string{
 	"0.7.0":  "1 0 5 4017081418 0",
 	"0.9.0":  "1 0 5 4017081418 0 4017081418 5 1",
 	"0.10.1": "1 0 5 4017081418 0 4017081418 5 1 6 6 0 0 0",
-	"0.11.0": "r1AgAAAAAAAAAADAAAAAqUsf72HQACAAAAjR5Ltw",
+	"0.11.0": "r1AgAAAAAAAAAADAAAAAqUsf72HQACAAAAADQvWzg",
 }
 
 func TestTextsOfAllReleases(t *testing.T) {

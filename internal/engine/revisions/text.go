@@ -26,7 +26,7 @@ func (r *Revision) numbers() []number {
 		{&r.truncations, nil}, {&r.erasures, nil}, {&r.harmless, nil}, {&r.clean, &r.harmless}, {&r.cut, nil},
 	}
 	all = append(all, r.read.numbers(new(mark))...)
-	all = append(all, number{&r.next, &r.read.next}, number{&r.outcomes, nil})
+	all = append(all, number{&r.next, &r.read.next}, number{&r.outcomes, nil}, number{&r.began, nil})
 	return append(all, r.end.numbers(&r.read)...)
 }
 

@@ -480,7 +480,7 @@ func (s *source) catchUp() error {
 	if !s.selection.Single {
 		prefix += s.Name() + ": "
 	}
-	if errors.Is(check.Cause, seglog.ErrOffsetOutOfRange) {
+	if errors.Is(check.Cause, seglog.ErrOffsetOutOfRange) && position < s.next {
 		s.app.Notef("%soffsets %d to %d were deleted before they could be shown", prefix, position, s.next-1)
 		s.awaited = -1
 	}
