@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/seglog/seglog/internal/engine/journal"
@@ -43,8 +44,8 @@ type BackupResult struct {
 	// Recreated names the logs that were created again since the last backup. Only earlier restore points have the
 	// records of the old log. A restore does not set Recreated.
 	Recreated []string
-	// Damaged names the logs that were backed up for the first time, with damage in their last segment. A restore that
-	// includes one fails. Repair the log, and back up again. A restore does not set Damaged.
+	// Damaged names the logs that were backed up, or restored, with a damaged batch. If it is in the last segment, a
+	// restore that includes the log fails. Repair the log, and back up again.
 	Damaged []string
 	// CleanupRefused, if not empty, is the store's reason for refusing to delete objects that no point
 	// needs. The backup is complete.
@@ -71,6 +72,8 @@ func backupResult(s *backup.State, copied int64) BackupResult {
 // Appends, reads and maintenance continue during the backup. The log must be open for writing. Offloaded
 // segments are downloaded, so the backup does not depend on the remote store.
 //
+// If the backup has a damaged batch or lacks lost records, Backup returns its result with an error that matches ErrCorrupt.
+//
 // Backup refuses a target that holds other files, or the backup of another path. Use one target for each generation
 // that you keep, and do not restore from it while Backup writes to it.
 func (l *Log) Backup(ctx context.Context, target string) (BackupResult, error) {
@@ -80,7 +83,8 @@ func (l *Log) Backup(ctx context.Context, target string) (BackupResult, error) {
 
 // Backup is like Log.Backup, but opens and saves all partitions. It captures all partitions at the
 // same moment, so committed offsets and transactions are consistent with the records. It fails if a
-// partition cannot be opened, or its truncation has failed. To back up continuously, or to S3, set DirOptions.Remote.
+// partition cannot be opened, or its truncation has failed. If one is lost, it saves the others, and returns their result
+// with an error that matches ErrCorrupt. To back up continuously, or to S3, set DirOptions.Remote.
 func (d *Dir) Backup(ctx context.Context, target string) (BackupResult, error) {
 	if err := d.begin(); err != nil {
 		return BackupResult{}, fmt.Errorf("backup to %s: %w", target, err)
@@ -143,7 +147,21 @@ func backupInto(ctx context.Context, target string, readOnly bool, c backup.Conf
 	}
 	c.Store, c.Mode = store, backup.OnceOpen
 	res, err = backupOnce(ctx, c, live)
-	return res, errors.Join(err, lock.Close())
+	return res, errors.Join(cmp.Or(err, res.shortfall()), lock.Close())
+}
+
+// shortfall returns an error if the backup lacks records of its source.
+func (r *BackupResult) shortfall() error {
+	var errs []error
+	note := func(names []string, what string) {
+		if len(names) > 0 {
+			errs = append(errs, fmt.Errorf("%w: %s: %s", ErrCorrupt, what, strings.Join(names, ", ")))
+		}
+	}
+	note(r.Absent, "not backed up, because lost or offline")
+	note(r.Incomplete, "backed up without lost segments")
+	note(r.Damaged, "backed up with damaged batches")
+	return errors.Join(errs...)
 }
 
 func backupOnce(ctx context.Context, c backup.Config, live backup.Live) (BackupResult, error) {
@@ -209,7 +227,7 @@ type BackupOptions struct {
 //     segments, or the log was compacted since the last backup, that is the error above. A restored log reports
 //     the loss of what the point lacks, as the original does.
 //   - Recreated: it was created again. Only earlier points have the old partition.
-//   - Damaged: its first backup has damage in the last segment. Only the other topics can be restored.
+//   - Damaged: the point has a damaged batch of it. If that is in the last segment, only the other topics can be restored.
 func BackupTo(ctx context.Context, dir string, store remote.Store, opts BackupOptions) (BackupResult, error) {
 	if err := opts.check(store); err != nil {
 		return BackupResult{}, fmt.Errorf("back up: %w", err)

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/seglog/seglog/internal/engine/condition"
@@ -246,6 +247,9 @@ type restoring struct {
 	opts  RestoreFromOptions
 	store remote.Store
 	point *backup.Point
+
+	mu      sync.Mutex
+	damaged []string // see BackupResult.Damaged
 }
 
 func (r *restoring) find(ctx context.Context, store remote.Store) error {
@@ -334,7 +338,7 @@ func (r *restoring) result() RestorePoint {
 		return RestorePoint{}
 	}
 	res := RestorePoint{BackupResult: backupResult(p.State, r.Downloaded.Load()), Source: p.Claim.Source, Oldest: p.Oldest, Gaps: p.Gaps, LeftOut: p.LeftOut}
-	res.LogBytes = map[string]int64{}
+	res.LogBytes, res.Damaged = map[string]int64{}, slices.Sorted(slices.Values(r.damaged))
 	for dir, folder := range p.Folders {
 		if folder.Log == nil {
 			continue
@@ -352,8 +356,17 @@ func (r *restoring) result() RestorePoint {
 
 // finishLog builds the indexes of a restored log, and calls checkLog.
 func (r *restoring) finishLog(ctx context.Context, dir string, want backup.Log) error {
-	if _, err := repair.Reindex(ctx, filepath.Join(r.Target, dir), ReindexOptions{FS: r.FS}, &repair.Holder{}); err != nil {
+	report, err := repair.Reindex(ctx, filepath.Join(r.Target, dir), ReindexOptions{FS: r.FS}, &repair.Holder{})
+	if err != nil {
 		return err
+	}
+	if i := slices.IndexFunc(report.Segments, func(s repair.ReindexedSegment) bool { return s.Damage != nil }); i >= 0 {
+		name := filepath.Base(filepath.Join(r.point.Claim.Source, dir))
+		condition.Covered.Warn(cmp.Or(r.opts.Logger, slog.Default()), "a restored log has a batch that was damaged before the backup",
+			"log", name, "cause", report.Segments[i].Damage)
+		r.mu.Lock()
+		r.damaged = append(r.damaged, name)
+		r.mu.Unlock()
 	}
 	return r.checkLog(dir, want, r.point.Head)
 }

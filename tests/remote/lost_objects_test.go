@@ -189,3 +189,33 @@ func TestRunningWriterRepairsALostEntryWithinAMinute(t *testing.T) {
 		require.Empty(t, w.HealthProblems())
 	})
 }
+
+// That is how a store looks after a start without the wrapper that has encrypted its objects.
+func TestAStoreWithoutAReadableEntryIsRefusedAndLeftAsItIs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, defaultSizes)
+		w.write(w.log("orders", 0), 3)
+		w.ship()
+		want := viewOf(t, w.Dir)
+		require.NoError(t, w.Close())
+		invert := func() {
+			for key, data := range w.store.Objects() {
+				data = bytes.Clone(data)
+				for i := range data {
+					data[i] ^= 0xff
+				}
+				w.store.Set(key, data)
+			}
+		}
+		invert()
+		before := w.store.Objects()
+		err := w.open()
+		require.ErrorIs(t, err, seglog.ErrInvalidBackup)
+		require.ErrorContains(t, err, "none of the store's entries can be read")
+		require.Equal(t, before, w.store.Objects())
+
+		invert()
+		require.NoError(t, w.open())
+		require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+	})
+}

@@ -76,3 +76,23 @@ func TestABackupOfAnOpenDirStoresTheHealthyPartitions(t *testing.T) {
 		}
 	}
 }
+
+func TestDirBackupFailsWithoutALostPartition(t *testing.T) {
+	path, target := t.TempDir(), t.TempDir()
+	d := testkit.OpenDir(t, path, seglog.AppDirOptions())
+	for _, topic := range []string{"bad", "good"} {
+		testkit.Put(t, testkit.Create(t, d, topic, 0), "key", "value")
+	}
+	require.NoError(t, d.Close())
+	require.NoError(t, os.RemoveAll(filepath.Join(path, "bad-0")))
+
+	d = testkit.OpenDir(t, path, seglog.AppDirOptions())
+	res, err := d.Backup(t.Context(), target)
+	require.ErrorIs(t, err, seglog.ErrCorrupt)
+	require.ErrorContains(t, err, "bad-0")
+	require.EqualValues(t, 1, res.Logs["good-0"].End)
+
+	require.NoError(t, d.DeletePartition("bad", 0))
+	_, err = d.Backup(t.Context(), target)
+	require.NoError(t, err)
+}

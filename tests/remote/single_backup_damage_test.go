@@ -77,3 +77,49 @@ func TestASingleBackupReportsDamageInALastSegment(t *testing.T) {
 		}
 	}
 }
+
+func TestEachBackupAndRestoreReportsADamagedSealedSegment(t *testing.T) {
+	for _, earlier := range []bool{false, true} {
+		data := t.TempDir()
+		store, err := remote.NewDirectory(t.TempDir(), nil)
+		require.NoError(t, err)
+		d := testkit.OpenDir(t, data, seglog.AppDirOptions())
+		l := testkit.Create(t, d, "sick", 0)
+		testkit.Put(t, testkit.Create(t, d, "sound", 0), "key", "value")
+		testkit.Put(t, l, "key", "value")
+		testkit.Roll(t, l)
+		if earlier {
+			_, err := d.BackupTo(t.Context(), store, seglog.BackupOptions{})
+			require.NoError(t, err)
+		}
+		for range 2 {
+			testkit.Put(t, l, "key", "value")
+			testkit.Roll(t, l)
+		}
+		require.NoError(t, d.Close())
+		sick := specimen.Log{T: t, Dir: filepath.Join(data, "sick-0")}
+		testkit.Edit(t, testkit.SegmentFile(sick.Dir, 1, ".log"), func(b []byte) []byte { b[len(b)-2]++; return b })
+
+		requireDamaged := func(want ...string) {
+			for range 2 { // the second backup uploads nothing
+				result, err := seglog.BackupTo(t.Context(), data, store, seglog.BackupOptions{})
+				require.NoError(t, err)
+				require.Equal(t, want, result.Damaged)
+			}
+			point, err := seglog.RestoreFrom(t.Context(), store, t.TempDir(), seglog.RestoreFromOptions{})
+			require.NoError(t, err)
+			require.Equal(t, want, point.Damaged)
+		}
+		requireDamaged("sick-0")
+
+		d = testkit.OpenDir(t, data, seglog.AppDirOptions())
+		_, err = d.Backup(t.Context(), t.TempDir())
+		require.ErrorIs(t, err, seglog.ErrCorrupt)
+		_, err = testkit.Partition(t, d, "sick", 0).Backup(t.Context(), t.TempDir())
+		require.ErrorIs(t, err, seglog.ErrCorrupt)
+		require.NoError(t, d.Close())
+
+		sick.Repaired()
+		requireDamaged()
+	}
+}

@@ -77,7 +77,11 @@ func (b *singleBackups) requireComplete(names ...string) {
 func (b *singleBackups) requireReportedAbsent(names ...string) {
 	res, err := b.backUp()
 	if !b.refuses {
-		require.NoError(b, err)
+		if b.way == "Dir.Backup" {
+			require.ErrorIs(b, err, seglog.ErrCorrupt)
+		} else {
+			require.NoError(b, err)
+		}
 		require.Equal(b, names, res.Absent)
 		return
 	}

@@ -153,6 +153,9 @@
 // In "log", the key "lost" is a [Loss]. A backup of a closed directory writes it for a log that has lost segments. The
 // restored log then reports the loss until it is repaired. Releases before 0.10.0 ignore the key.
 //
+// In "log", the key "damaged" says that a one-time backup has found a damaged batch. The next one then checks the unchanged
+// segments too. Releases before 0.11.0 ignore the key.
+//
 // In "log", the key "erasures" is rounded up to an even number, and "exact_erasures" is not. If only
 // "erasures" is there, version 0.8.0 has shipped the log, and may have missed an erasure that kept a
 // segment's size. The next writer then compares all segments of that log once.
@@ -205,7 +208,7 @@
 //
 // No reader can pass a lost or damaged entry. The directory that owns the history then claims the number
 // after the last entry, ships what the readable entries do not describe, and writes a snapshot of that point.
-// Readers of later points start there.
+// Readers of later points start there. If no entry and no snapshot can be read, the writer refuses the store.
 //
 // # Heartbeats
 //

@@ -144,23 +144,33 @@ func (s *shipment) firstLoss(stored *Folder, captured *FolderCapture, items []*i
 func (s *shipment) firstDamage(storedEnd, end int64, items []*item) (found *segment.CorruptionError, err error) {
 	for _, it := range items {
 		name, _ := layout.ParseFile(it.Name)
-		if s.local[it.folder.Path] != nil || name.Kind != layout.Log || it.remaining() == 0 || (it.Sealed && name.Base >= storedEnd) {
+		if s.local[it.folder.Path] != nil || it.remaining() == 0 || (it.Sealed && name.Base >= storedEnd) {
 			continue
 		}
-		if err = it.open(); err == nil {
-			err = tier.EachBatch(it.file, name.Base, end, it.Size, func(_ record.Batch, _ int64, damage *segment.CorruptionError) error {
-				if damage != nil && found == nil && damage.Position+damage.Length > it.stored.Size {
-					found = damage
-				}
-				return nil
-			})
-		}
-		it.release()
-		if err = cmp.Or(it.check(), it.failure(err)); err != nil {
-			return nil, inFolder(it, err)
-		} else if found != nil {
+		if found, err = it.firstDamage(it.stored.Size, end); found != nil || err != nil {
 			break
 		}
+	}
+	return found, err
+}
+
+// firstDamage returns the first damage in a segment that ends after the position `from`, or nil. `end` is the log end offset.
+func (it *item) firstDamage(from, end int64) (found *segment.CorruptionError, err error) {
+	name, _ := layout.ParseFile(it.Name)
+	if name.Kind != layout.Log || it.Size == 0 {
+		return nil, nil
+	}
+	if err = it.open(); err == nil {
+		err = tier.EachBatch(it.file, name.Base, end, it.Size, func(_ record.Batch, _ int64, damage *segment.CorruptionError) error {
+			if damage != nil && found == nil && damage.Position+damage.Length > from {
+				found = damage
+			}
+			return nil
+		})
+	}
+	it.release()
+	if err = cmp.Or(it.check(), it.failure(err)); err != nil {
+		return nil, inFolder(it, err)
 	}
 	return found, nil
 }

@@ -17,7 +17,7 @@ import (
 type Exceptions struct {
 	// Incomplete logs have lost records. Recreated logs have taken the place of another log of their name.
 	Incomplete, Recreated []string
-	// Damaged logs are new in the store, and have damage in their last segment.
+	// Damaged logs are backed up with a damaged batch.
 	Damaged []string
 	// Refusal says why logs were left out, or is nil.
 	Refusal error
@@ -62,17 +62,27 @@ func lossOf(captured *FolderCapture) (loss Loss) {
 	return loss
 }
 
-// noteDamage checks the last segment of a log that the store has no copy of. The backup takes it all the same, because
-// an operator may want a copy before a repair.
+// noteDamage checks the segments that the last point lacks, or all if that point has damage. The backup takes a damaged
+// segment all the same, because an operator may want a copy before a repair.
 func (s *shipment) noteDamage(stored *Folder, captured *FolderCapture, items []*item) error {
-	if captured.Log == nil || (stored != nil && stored.Log != nil) {
+	if captured.Log == nil {
 		return nil
 	}
-	damage, err := s.firstDamage(0, captured.Log.End, items)
-	if damage != nil {
-		s.Damaged = append(s.Damaged, filepath.Base(s.nameOf(captured.Path)))
+	checked := stored != nil && stored.Log != nil && !stored.Log.Damaged
+	for _, it := range items {
+		if checked && it.remaining() == 0 && slices.Equal(it.stored.Extents, stored.Files[it.Name].Extents) {
+			continue
+		}
+		damage, err := it.firstDamage(0, captured.Log.End)
+		if damage != nil {
+			captured.Log.Damaged = true
+			s.Damaged = append(s.Damaged, filepath.Base(s.nameOf(captured.Path)))
+		}
+		if damage != nil || err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // keepFirstSegments makes the point keep the stored segments that the log lacks at its start, as after they were
@@ -138,7 +148,8 @@ func (s *shipment) leaveOut(refused []*RefusedError) error {
 		s.Folders = slices.Delete(s.Folders, i, i+1)
 		s.items = slices.Delete(s.items, i, i+1)
 		s.LeftOut = append(s.LeftOut, r.Log)
-		s.Incomplete = slices.DeleteFunc(s.Incomplete, func(name string) bool { return name == r.Log })
+		isRefused := func(name string) bool { return name == r.Log }
+		s.Incomplete, s.Damaged = slices.DeleteFunc(s.Incomplete, isRefused), slices.DeleteFunc(s.Damaged, isRefused)
 		s.Refusal = errors.Join(s.Refusal, fmt.Errorf("%s is not backed up: %w; "+
 			"repair it with --remote URL, which fetches from this store, or restore this store and back up to an empty one",
 			s.nameOf(r.Log), r))

@@ -27,6 +27,11 @@ var (
 	lostOffloaded = condition.Condition{Cause: condition.RemoteStore, Subject: "lost offloaded segments", Level: slog.LevelError}
 )
 
+// errUnreadable means that a store has entries or snapshots, and none of them can be read. Such a store has probably lost
+// nothing, so no writer may replace its history. It matches ErrInvalid.
+var errUnreadable = fmt.Errorf("%w: none of the store's entries can be read; if a wrapper of the store encrypts or encodes its objects, "+
+	"use that wrapper with the same key; otherwise ship to an empty store", ErrInvalid)
+
 // withAdvice returns err with advice on how to recover, if `cause` reports a missing entry that is newer than
 // the newest snapshot. For any other `cause`, it returns err unchanged.
 func (h history) withAdvice(err, cause error) error {
@@ -76,6 +81,9 @@ func (h history) salvage(ctx context.Context) (*State, error) {
 				s.applyAfterHole(e)
 			}
 		}
+	}
+	if s.History == "" && len(numbers)+len(h.snapshots) > 0 {
+		return nil, errUnreadable
 	}
 	if s.Seq < last {
 		s.Seq, s.Closed = last, false
@@ -133,11 +141,6 @@ func (w *Writer) salvageOwn(ctx context.Context, h history, damage error) (*Stat
 	s, err := h.salvage(ctx)
 	if err != nil {
 		return nil, err
-	}
-	for history, tie := range t.Histories {
-		if s.History == "" && tie.Store == w.Store.String() && len(tie.Owners) > 0 { // nothing is readable
-			s.History, s.Claim.Owner = history, tie.Owners[0]
-		}
 	}
 	if len(t.Histories[s.History].Owners) == 0 {
 		return nil, damage

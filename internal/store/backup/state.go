@@ -107,6 +107,8 @@ type Log struct {
 	Lineage manifest.Lineage `json:"lineage,omitempty"`
 	// Unsynced is how many of the last offsets were neither on the local disk nor acknowledged as durable.
 	Unsynced int64 `json:"unsynced,omitempty"`
+	// Damaged says that a one-time backup has found a damaged batch in a segment.
+	Damaged bool `json:"damaged,omitempty"`
 	// Lost is zero unless the log was backed up with a loss that no repair had accepted.
 	Lost Loss `json:"lost,omitzero"`
 }

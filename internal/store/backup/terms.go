@@ -86,7 +86,7 @@ func (e *BehindError) Unwrap() error { return ErrInvalid }
 func (e *BehindError) Error() string {
 	keep := "prepare an empty store with logtool init, and serve it with that, the first time not as a standby"
 	if e.IsCopy {
-		keep = "stop its server and run logtool promote " + e.Dir
+		keep = "stop its server and run logtool promote " + fault.ShellWord(e.Dir)
 	}
 	return fmt.Sprintf("the store lacks what %s has: %s; check the store's URL; to go on from this directory, %s; "+
 		"to go on from the store and give the rest up, move the directory away", e.Dir, e.Reason, keep)

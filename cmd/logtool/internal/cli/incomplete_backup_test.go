@@ -183,3 +183,14 @@ func TestRepairReportsEachLostPartitionAmongSeveral(t *testing.T) {
 		}
 	}
 }
+
+func TestBackupAndRestoreReportADamagedSealedSegment(t *testing.T) {
+	data, url := programsDirectory(t), urlOfStore(t, t.TempDir())
+	testkit.Edit(t, testkit.SegmentFile(filepath.Join(data, "history-0"), 0, ".log"), func(b []byte) []byte { b[70]++; return b })
+	for _, args := range [][]string{{"backup", data, url}, {"backup", data, url}, {"restore", url, t.TempDir()}} {
+		got := run(t, append(args, "-o", "json")...)
+		require.Equal(t, 3, got.status, got.stderr)
+		require.Contains(t, got.stdout, `"damaged":["history-0"]`)
+	}
+	succeeds(t, "restore", url, t.TempDir(), "--topic", "state")
+}

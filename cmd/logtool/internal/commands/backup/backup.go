@@ -109,8 +109,8 @@ func (o *backupOptions) run(ctx context.Context, dir, url string) error {
 				app.Visible(strings.Join(res.Recreated, ", ")))
 		}
 		if len(res.Damaged) > 0 {
-			o.app.Incomplete("damaged in the last segment: %s; a restore that includes such a partition fails, so repair it and back up again",
-				app.Visible(strings.Join(res.Damaged, ", ")))
+			o.app.Incomplete("backed up with damaged batches: %s; a restore lacks their records, and fails if they are in the last segment; "+
+				"run logtool verify %s, repair the damage, and back up again", app.Visible(strings.Join(res.Damaged, ", ")), typed.ShellWord(dir))
 		}
 		return o.print(dir, store, res)
 	case ctx.Err() != nil:

@@ -256,6 +256,10 @@ func (o *restoreOptions) print(point seglog.RestorePoint) error {
 	for _, name := range point.Incomplete {
 		o.app.Incomplete("%.300q was backed up without its lost segments; in the restored directory, logtool verify shows which offsets are missing", name)
 	}
+	if len(point.Damaged) > 0 {
+		o.app.Incomplete("restored with batches that were damaged before the backup: %s; to see their offsets, run logtool verify %s",
+			app.Visible(strings.Join(point.Damaged, ", ")), typed.ShellWord(o.dir))
+	}
 	var err error
 	switch {
 	case out.JSON():
@@ -266,6 +270,9 @@ func (o *restoreOptions) print(point seglog.RestorePoint) error {
 		addTime(obj, "time", point.Time)
 		addTime(obj, "oldest", point.Oldest)
 		addTime(obj, "newest", point.Newest)
+		if len(point.Damaged) > 0 {
+			obj.Value("damaged", point.Damaged)
+		}
 		obj.Int("partitions", int64(len(point.Logs))).Int("bytes", point.Bytes).Int("copied_bytes", point.Copied)
 		err = out.Emit(obj.Int("gaps", int64(len(point.Gaps))).Flag("dry_run", o.DryRun))
 	case o.DryRun:
