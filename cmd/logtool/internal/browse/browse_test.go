@@ -378,3 +378,26 @@ func FuzzContent(f *testing.F) {
 		require.Equal(t, b, back)
 	})
 }
+
+func TestASearchOfSeveralPartitionsIsInTimeOrder(t *testing.T) {
+	var partitions []*Partition
+	for n, every := range []int{1, 90, 7} {
+		log := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever})
+		for i := range 300 {
+			r := seglog.Record{Timestamp: int64(1e12 + 3*i + n), Key: fmt.Append(nil, i%every == 0), Value: make([]byte, 400*n)}
+			_, err := log.Append([]seglog.Record{r}, nil)
+			require.NoError(t, err)
+		}
+		partitions = append(partitions, opened(t, log, int32(n)))
+	}
+	for _, start := range []string{"", "start"} {
+		for _, budget := range []int{1, 20_000, 0} {
+			rows, _ := listAll(t, Listing{Search: Search{Pattern: regexp.MustCompile("true")}, Start: startAt(t, start), budget: budget}, partitions...)
+			if start == "" {
+				slices.Reverse(rows)
+			}
+			require.Len(t, rows, 300+4+43)
+			require.True(t, slices.IsSortedFunc(rows, func(a, b Row) int { return int(a.Timestamp - b.Timestamp) }), "%q, %d", start, budget)
+		}
+	}
+}

@@ -22,6 +22,21 @@ import (
 type Checks struct {
 	mu    sync.Mutex
 	byLog map[string][]FileDamage
+	whole time.Time
+}
+
+// NoteWhole records that a check of all logs has ended.
+func (c *Checks) NoteWhole() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.whole = time.Now()
+}
+
+// LastWhole returns the time of the last NoteWhole, or zero.
+func (c *Checks) LastWhole() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.whole
 }
 
 // FileDamage is a finding that holds until its file is changed by anything but an append.

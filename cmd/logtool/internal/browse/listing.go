@@ -48,6 +48,8 @@ type Listing struct {
 	Start app.OffsetFlag
 	// Turned reads from At against that direction. The rows keep their order.
 	Turned bool
+	// NoneFound says that the pages from Began to At had no row.
+	NoneFound bool
 	// At is where this page begins, and Began where the first page did; Fill adds to it. A page that follows
 	// new records reads only those from After on.
 	At, Began, After Cursor
@@ -91,10 +93,11 @@ type Covered struct {
 
 // pageOf is what one partition contributes to a listing.
 type pageOf struct {
-	partition       int32
-	rows            []Row
-	at, next, limit int64 // where the page begins, where to continue after all rows, and where the reading ends
-	behind          bool  // there are offsets on the other side of at
+	reading
+	partition int32
+	at, limit int64 // where the page begins, and where the reading ends
+	behind    bool  // there may be rows on the other side of at
+	failed    bool
 }
 
 // Fill reads each partition with its share of the budget, and merges their rows by time.
@@ -119,12 +122,13 @@ func (l *Listing) Fill(ctx context.Context, partitions []*Partition, explain fun
 			l.Rows = append(l.Rows, Row{Partition: p.Partition, Offset: -1, Damage: explain(err)})
 		}
 		if page != nil {
+			page.failed = err != nil
 			pages = append(pages, page)
 		}
 	}
 	for len(l.Rows) < PageRows {
 		page := l.nextPage(pages)
-		if page == nil {
+		if page == nil || l.mustWait(page.rows[0], pages) {
 			break
 		}
 		l.Rows, page.rows = append(l.Rows, page.rows[0]), page.rows[1:]
@@ -174,13 +178,20 @@ func (l *Listing) readPartition(ctx context.Context, p *Partition) (page *pageOf
 	}
 	reader := l.reader(ctx, p)
 	defer reader.close()
-	page = &pageOf{partition: p.Partition, at: at, limit: end, behind: at < end}
+	most, shown := PageRows, at
+	if l.Turned { // the rows beyond the page show whether another page has any
+		most += 2
+	}
+	if l.NoneFound {
+		shown = l.Began[p.Partition]
+	}
+	page = &pageOf{partition: p.Partition, at: at, limit: end, behind: shown < end}
 	if l.Forward() {
-		page.behind = at > p.Start
-		page.rows, page.next, err = reader.forward(at, end)
+		page.behind = shown > p.Start
+		page.reading, err = reader.forward(at, end, most)
 	} else {
 		page.limit = max(p.Start, min(l.After[p.Partition], at))
-		page.rows, page.next, err = reader.backward(page.limit, at)
+		page.reading, err = reader.backward(page.limit, at, most)
 	}
 	return page, err
 }
@@ -251,6 +262,17 @@ func (l *Listing) nextPage(pages []*pageOf) (best *pageOf) {
 		}
 	}
 	return best
+}
+
+// mustWait reports whether a partition that is not read to its end may still have a row that comes before this one.
+// A page that follows has no next page, and so shows all that it has.
+func (l *Listing) mustWait(row Row, pages []*pageOf) bool {
+	return row.Damage == "" && len(l.After) == 0 && slices.ContainsFunc(pages, func(page *pageOf) bool {
+		if len(page.rows) > 0 || page.failed || page.next == page.limit {
+			return false
+		}
+		return !page.timed || l.Forward() && page.time < row.Timestamp || !l.Forward() && page.time > row.Timestamp
+	})
 }
 
 // advance returns where the next page continues in a partition, and adds to the progress.

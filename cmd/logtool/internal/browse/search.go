@@ -81,6 +81,11 @@ type partitionReader struct {
 	// unsearched is why the last record that did not match could not be searched, or nil.
 	unsearched error
 
+	// firstTime and lastTime are the timestamps of the first and the last record that the last scan has passed, if it has
+	// passed any.
+	firstTime, lastTime int64
+	passed              bool
+
 	// An export needs no previews. It needs its times, the last batch, and the record that was last passed to take.
 	times      app.Times
 	noPreviews bool
@@ -115,53 +120,70 @@ func (r *partitionReader) close() {
 	r.it.Close()
 }
 
-// forward returns the first rows in [from, to), and the offset from which to continue.
-func (r *partitionReader) forward(from, to int64) (rows []Row, next int64, err error) {
-	next, err = r.scan(from, to, r.spent, func(found Row) bool {
-		rows = append(rows, found)
-		return len(rows) < PageRows
-	})
-	return rows, next, err
+// reading is what a partitionReader has found in one direction.
+type reading struct {
+	rows []Row
+	next int64 // where to continue after all rows
+	// time is the timestamp of the record nearest to next, if timed is true.
+	time  int64
+	timed bool
 }
 
-// backward returns the last rows in [from, to), newest first, and the offset below which to continue. A log
-// can only be read forwards, so it steps back by windows, whose size follows that of the records.
-func (r *partitionReader) backward(from, to int64) (rows []Row, next int64, err error) {
-	for stride, end := int64(PageRows), to; from < to && len(rows) < PageRows && (to == end || !r.spent()); {
+// forward returns the first rows in [from, to), and at most `most`.
+func (r *partitionReader) forward(from, to int64, most int) (got reading, err error) {
+	got.next, err = r.scan(from, to, r.spent, func(found Row) bool {
+		got.rows = append(got.rows, found)
+		return len(got.rows) < most
+	})
+	got.time, got.timed = r.lastTime, r.passed
+	return got, err
+}
+
+// backward returns the last rows in [from, to), newest first, and at most `most`. A log can only be read forwards, so it
+// steps back by windows, whose size follows that of the records.
+func (r *partitionReader) backward(from, to int64, most int) (got reading, err error) {
+	got.next = to
+	for stride, end := int64(PageRows), to; from < to && len(got.rows) < most && (to == end || !r.spent()); {
 		var window []Row
 		first, before, began := max(from, to-stride), r.bytes, time.Now()
 		reached, err := r.scan(first, to, func() bool { return r.bytes-before > 8*windowBytes }, func(found Row) bool {
 			window = append(window, found)
-			if len(rows)+len(window) > PageRows {
+			if len(got.rows)+len(window) > most {
 				window = window[1:]
 			}
 			return true
 		})
 		if err != nil {
-			return rows, to, err
+			return got, err
 		}
 		if reached < to {
 			stride = max(1, (reached-first)/4)
 			continue
 		}
 		for _, found := range slices.Backward(window) {
-			if found.Damage == "" || len(rows) == 0 || rows[len(rows)-1].Damage != found.Damage { // two windows may share it
-				rows = append(rows, found)
+			if found.Damage == "" || len(got.rows) == 0 || got.rows[len(got.rows)-1].Damage != found.Damage { // two windows may share it
+				got.rows = append(got.rows, found)
 			}
 		}
-		if to = first; len(window) > 0 && len(rows) >= PageRows-1 {
-			return rows, window[0].Offset, nil
+		if len(window) > 0 && len(got.rows) >= most-1 {
+			got.next, got.time, got.timed = window[0].Offset, window[0].Timestamp, window[0].Damage == ""
+			return got, nil
+		}
+		got.next, to = first, first
+		if r.passed {
+			got.time, got.timed = r.firstTime, true
 		}
 		if r.bytes-before < windowBytes && time.Since(began) < searchTime/16 { // decoding can make few bytes slow
 			stride = min(4*stride, 1<<40)
 		}
 	}
-	return rows, to, nil
+	return got, nil
 }
 
 // scan passes the rows in [from, to) to take, until take returns false, or until stop returns true after
 // a batch. It returns the offset up to which it has read.
 func (r *partitionReader) scan(from, to int64, stop func() bool, take func(Row) bool) (next int64, err error) {
+	r.passed = false
 	if from >= to {
 		return from, nil
 	}
@@ -215,6 +237,10 @@ func (r *partitionReader) scanBatch(b record.Batch, from, to int64, take func(Ro
 		if rec.Offset < from || rec.Offset >= to || !r.times.Has(rec.Timestamp) {
 			continue
 		}
+		if !r.passed {
+			r.firstTime = rec.Timestamp
+		}
+		r.lastTime, r.passed = rec.Timestamp, true
 		found, matches := r.match(rec, b.IsControl())
 		if !matches && (r.unsearched == nil || r.Undecoded != "") {
 			continue

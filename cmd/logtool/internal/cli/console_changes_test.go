@@ -184,3 +184,20 @@ func TestThePreviewOfAResetDoesNotApplyToATopicThatWasCreatedAgain(t *testing.T)
 	require.Contains(t, b.page(http.StatusConflict, action, fields), "deleted and created again")
 	require.NotContains(t, b.get("/groups/billing"), "orders-0 2 ")
 }
+
+func TestADeleteFormThatWasLeftOpenDeletesNoNewerTopic(t *testing.T) {
+	t.Parallel()
+	b := startConsole(t, "serve", t.TempDir(), "--topic", "orders")
+	submit := func(status int, meanwhile func()) {
+		action, fields := b.formOn("/topics/orders/settings")
+		fields.Set("confirm", "orders")
+		meanwhile()
+		b.page(status, action, fields)
+	}
+	submit(http.StatusConflict, func() {
+		succeeds(t, "topics", "delete", b.broker()+"/orders", "--yes")
+		succeeds(t, "topics", "create", b.broker()+"/orders")
+	})
+	submit(http.StatusSeeOther, func() {})
+	require.Equal(t, 4, run(t, "topics", "describe", b.broker()+"/orders").status)
+}

@@ -174,3 +174,39 @@ func TestHealthNamesAMissingPartition(t *testing.T) {
 	require.NoError(t, os.RemoveAll(filepath.Join(data, "orders-1")))
 	require.Regexp(t, "orders-1.*the partition is missing", b.get("/health"))
 }
+
+func TestTheConsoleSaysWhatItHasNotFoundOrChecked(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	succeeds(t, "topics", "create", data, "t")
+	appends(t, `{"value":"v","time":"2026-01-01T00:00:00Z"}`, data+"/t-0", "--input", "json")
+	b := startConsole(t, "console", data)
+	for _, from := range []string{"1", "500", "@2026-02-01T00:00:00Z"} {
+		require.Contains(t, b.page(http.StatusNotFound, "/topics/t?export=on&go="+from, nil), "nothing to export")
+	}
+	require.Contains(t, b.get("/health"), "Nothing has been checked yet")
+	require.NotContains(t, b.get("/health?check=on")+b.get("/health"), "Nothing has been checked yet")
+}
+
+func TestPagingBackInASearchEndsAtItsFirstMatch(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	succeeds(t, "topics", "create", data, "t", "--partitions", "2")
+	for p := range 2 {
+		var lines strings.Builder
+		for i := range 200 {
+			fmt.Fprintf(&lines, `{"value":"%v","time":%d}`+"\n", 60 <= i && i < 130, 1771063200000+int64(2*i+p))
+		}
+		appends(t, lines.String(), fmt.Sprint(data, "/t-", p), "--input", "json")
+	}
+	b := startConsole(t, "console", data)
+	rows := func(path string) []string { return b.captured(path, `href="/topics/t/(\d+/\d+)"`) }
+	for _, first := range []string{"/topics/t?search=true", "/topics/t?search=true&go=start", "/topics/t?search=true&partition=1"} {
+		next := b.captured(first, `rel="next" href="([^"]*)"`)
+		require.Len(t, next, 2, "above and below the rows")
+		back := b.captured(next[0], `rel="prev" href="([^"]*)"`)
+		require.Len(t, back, 2)
+		require.Equal(t, rows(first), rows(back[0]))
+		require.Empty(t, b.captured(back[0], `rel="next" href="([^"]*)"`), first)
+	}
+}

@@ -69,8 +69,8 @@ func (r *request) emptyTopic() (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.http.PostFormValue("of") != t.Incarnation(r.run) {
-		return nil, fmt.Errorf("%w: the topic was deleted and created again", errOutdated)
+	if err := r.requireSameTopic(); err != nil {
+		return nil, err
 	}
 	onServer, err := c.Topic(r.ctx, t.Name)
 	if err != nil {

@@ -25,6 +25,9 @@ func (r *request) export(t *browse.Topic, partitions []*browse.Partition, l *bro
 		}
 	}
 	lines, err := e.Step(r.ctx, &l.Search, partitions, r.open)
+	if err == nil && r.exporting == nil && e.Done() && len(lines) == 0 && l.Start.IsSet() {
+		return nil, app.NotFoundf("there is nothing to export: the range from %.100q has no record that is selected", r.query.Get("go"))
+	}
 	return &response{status: http.StatusOK, body: lines, export: e, header: http.Header{
 		"Content-Type": {"application/jsonl"}, "Content-Disposition": {fmt.Sprintf(`attachment; filename="%s.jsonl"`, t.Name)},
 	}}, err

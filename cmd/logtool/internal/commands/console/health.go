@@ -151,6 +151,9 @@ func (r *request) check(p *browse.Partition) (*checked, error) {
 		r.notef("%s could not be checked.", app.Plural(int64(report.Failed), "partition", "partitions"))
 	}
 	r.checks.Replace(byLog)
+	if p == nil {
+		r.checks.NoteWhole()
+	}
 	return c, nil
 }
 
@@ -174,6 +177,7 @@ func (r *request) healthPage() (*response, error) {
 	} else {
 		d["Problems"] = r.withKnownDamage(append(problems, r.missingPartitions()...))
 	}
+	d["LastCheck"] = r.checks.LastWhole()
 	return r.page("health", "Health", d)
 }
 

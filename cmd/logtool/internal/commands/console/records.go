@@ -62,6 +62,7 @@ func (r *request) parseListing(t *browse.Topic) (l *browse.Listing, err error) {
 			return l, app.UsageErrorf("%v", err)
 		}
 	}
+	l.NoneFound = l.Selects() && !q.Has("found")
 	if text := strings.TrimSpace(q.Get("go")); text != "" && !q.Has("follow") {
 		l.Start, err = app.ParseOffset(text, r.run.Now())
 		if err != nil {

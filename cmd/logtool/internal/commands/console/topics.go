@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -142,7 +143,7 @@ func (r *request) settingsPage() (*response, error) {
 	if err != nil {
 		r.notef("%v", err)
 	}
-	return r.topicPage(t, "settings", data{"Settings": settings, "CanBeEmptied": r.canBeEmptied(t)})
+	return r.topicPage(t, "settings", data{"Settings": settings, "CanBeEmptied": r.canBeEmptied(t), "Incarnation": t.Incarnation(r.run)})
 }
 
 func (r *request) newTopicPage() (*response, error) {
@@ -190,6 +191,9 @@ func (r *request) deleteTopic() (*response, error) {
 		return nil, app.UsageErrorf("nothing was deleted: type the name of the topic, %.249q, to confirm", name)
 	}
 	t, err := c.Topic(r.ctx, name)
+	if err == nil && r.http.PostForm.Has("of") { // a script may omit it
+		err = r.requireSameTopic()
+	}
 	if err == nil {
 		err = c.DeleteTopic(r.ctx, t)
 	}
@@ -198,4 +202,13 @@ func (r *request) deleteTopic() (*response, error) {
 	}
 	r.logChange("delete a topic", "topic", name)
 	return redirect("/topics"), nil
+}
+
+// requireSameTopic refuses a form that was loaded for an earlier topic of the same name.
+func (r *request) requireSameTopic() error {
+	t, err := r.topic(remove)
+	if err == nil && r.http.PostFormValue("of") != t.Incarnation(r.run) {
+		return fmt.Errorf("%w: the topic was deleted and created again", errOutdated)
+	}
+	return err
 }

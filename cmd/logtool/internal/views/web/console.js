@@ -78,6 +78,7 @@ async function continueSearch() {
       document.querySelector('#records > .empty')?.replaceWith(page.querySelector('#records > .empty'))
       progress.dataset.continue = next.dataset.continue ?? ''
       progress.replaceChildren(...next.childNodes)
+      document.getElementById('next-above').replaceChildren(...page.getElementById('next-above')?.childNodes ?? [])
     }
   } finally {
     stop.remove()
