@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seglog/seglog/internal/engine/condition"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/deletions"
@@ -24,6 +26,7 @@ import (
 // directory. Maintenance removes that directory after DirOptions.Log.FileDeleteDelay
 // (file.delete.delay.ms). A partition that was set aside, or whose directory is absent, can be
 // deleted too. The offsets that consumer groups have committed for the partition in this Dir are removed.
+// If the directory or a segment is a symbolic link, its target stays, and is logged.
 func (d *Dir) DeletePartition(topic string, n int32) error {
 	if err := d.delete(topic, []int32{n}); err != nil {
 		return fmt.Errorf("delete partition %.300s-%d: %w", topic, n, err)
@@ -170,6 +173,10 @@ func (p *partition) renameLocked() (PartitionInfo, error) {
 	}
 	if err := p.dir.opts.FS.Rename(p.path, p.dir.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return PartitionInfo{}, err
+	}
+	if kept := logfiles.LinkTargets(p.dir.opts.FS, p.dir.file(name)); len(kept) > 0 {
+		condition.Notice.Warn(p.dir.logger(), "a deleted partition has symbolic links, whose targets keep its records",
+			"topic", p.topic, "partition", p.partition, "targets", kept)
 	}
 	if l := p.log.Load(); l != nil {
 		l.life.deleted.Store(true)

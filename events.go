@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/engine/condition"
+	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/scrub"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -164,7 +165,7 @@ func (l *Log) notifyRemoved(r RetentionResult) {
 	if r.Segments == 0 {
 		return
 	}
-	l.logger().Info("removed segments", "segments", r.Segments, "bytes", r.Bytes, "start", r.Start)
+	l.logger().Info(retention.Removed, "segments", r.Segments, "bytes", r.Bytes, "start", r.Start)
 	if f := l.opts.Events.Removed; f != nil {
 		f(r)
 	}

@@ -200,6 +200,23 @@ func (c *Client) Settings(ctx context.Context, topics ...string) (map[string][]S
 	return all, refusal
 }
 
+// BrokerSettings returns the settings of one broker.
+func (c *Client) BrokerSettings(ctx context.Context, node int32) (map[string]string, error) {
+	in := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(node)}
+	values := map[string]string{}
+	_, err := ask(ctx, c, &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{in}}, func(resp *kmsg.DescribeConfigsResponse) error {
+		return only(resp.Resources, func(r *kmsg.DescribeConfigsResponseResource) error {
+			for _, s := range r.Configs {
+				if s.Value != nil {
+					values[s.Name] = *s.Value
+				}
+			}
+			return refused(r.ErrorCode, r.ErrorMessage)
+		})
+	})
+	return values, err
+}
+
 func (c *Client) timeoutMillis() int32 { return int32(c.timeout.Milliseconds()) }
 
 // CreateTopic creates a topic, and waits until the metadata has it. -1 for partitions or replicas selects

@@ -3,7 +3,9 @@ package logfiles
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"path/filepath"
+	"slices"
 
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
@@ -35,6 +37,27 @@ func Located(fsys vfs.FS, dir string) string {
 func Linked(fsys vfs.FS, dir string) bool {
 	parent, name := filepath.Split(dir)
 	return fsys.Resolve(dir) != filepath.Join(fsys.Resolve(filepath.Clean(parent)), name)
+}
+
+// LinkedSegments returns the targets of the segments in dir that are symbolic links, by base offset. A deletion removes
+// only the link.
+func LinkedSegments(fsys vfs.FS, dir string) map[int64]string {
+	targets := map[int64]string{}
+	entries, _ := fsys.ReadDir(dir) // an unreadable directory has none
+	for _, e := range entries {
+		if f, _ := layout.ParseFile(e.Name()); f.Kind == layout.Log && f.State == layout.Live && e.Type()&fs.ModeSymlink != 0 {
+			targets[f.Base] = fsys.Resolve(filepath.Join(dir, e.Name()))
+		}
+	}
+	return targets
+}
+
+// LinkTargets returns the paths that keep records when the partition at dir is deleted.
+func LinkTargets(fsys vfs.FS, dir string) (paths []string) {
+	if Linked(fsys, dir) {
+		paths = append(paths, fsys.Resolve(dir))
+	}
+	return append(paths, slices.Sorted(maps.Values(LinkedSegments(fsys, dir)))...)
 }
 
 // logDirectories returns the log directories that contain a log: the parent of its path and, for a

@@ -255,3 +255,6 @@ func (r *rules) measureFrom(first Segment) error {
 	}
 	return nil
 }
+
+// Removed is the message with which a log reports that it has deleted segments.
+const Removed = "removed segments"

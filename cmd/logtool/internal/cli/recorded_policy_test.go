@@ -22,7 +22,7 @@ func TestCompactKeepsRecordsWithoutKeys(t *testing.T) {
 	} {
 		require.Zero(t, runWithInput(t, "no key\nno key\n", "append", path, "--create").status)
 		require.Zero(t, runWithInput(t, "k:old\nk:new\n", "append", path, "--key-delim", ":").status)
-		succeeds(t, "compact", path, "--active", "--delete-retention", "0")
+		succeeds(t, "compact", path, "--active", "--delete-retention", "0", "--force", "history")
 		require.Regexp(t, "^(v\n)*no key\nno key\nnew\n$", succeeds(t, "cat", path))
 	}
 }

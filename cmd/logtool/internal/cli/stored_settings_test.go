@@ -101,8 +101,9 @@ func TestAGlobCompactsOnlyTheTopicsThatTheProgramCompacts(t *testing.T) {
 		require.Equal(t, 10, countRecords(t, data, "altered"))
 
 		got = run(t, "compact", data, "--topic", "history")
-		require.Zero(t, got.status, got.stderr)
+		require.Equal(t, 1, got.status, got.stderr)
 		require.Contains(t, got.stderr, "the program that owns history does not compact it")
+		succeeds(t, "compact", data, "--topic", "history", "--force", "history")
 		require.Equal(t, 10, countRecords(t, data, "history"))
 		require.Contains(t, run(t, byGlob...).stderr, "skipped history", "one compaction does not change the policy")
 	}

@@ -3,7 +3,6 @@ package logdir
 import (
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -43,7 +42,7 @@ func (s *Selection) addAgain(arg string, topics map[string]bool) error {
 	if _, err := s.App.FS.Stat(arg); err == nil {
 		return nil
 	}
-	if !strings.Contains(arg, ",") {
+	if !isList(s.App, arg) {
 		parents, _ := filepath.Glob(filepath.Dir(filepath.Clean(arg))) // Select has accepted the pattern
 		if parents == nil {
 			parents = []string{filepath.Dir(filepath.Clean(arg))}

@@ -108,8 +108,7 @@ func (g *Guard) CheckInternal(t Target) error {
 	return g.UnlessForced(t, fmt.Sprintf("%s is an internal topic: it holds %s", t.Topic, holds[t.Topic]))
 }
 
-// CheckCompacted refuses to compact a topic whose cleanup policy does not include compact. For the
-// topic of an embedding program it only warns.
+// CheckCompacted refuses to compact a topic whose cleanup policy does not include compact.
 func (g *Guard) CheckCompacted(t Target) error {
 	const loses = "compaction would leave only the last record of each key"
 	switch s := t.Settings(); {
@@ -118,7 +117,7 @@ func (g *Guard) CheckCompacted(t Target) error {
 		return g.CheckInternal(t)
 	case s.CleanupPolicy.Compacts():
 	case s.ByProgram && !t.Home.BelongsToBroker():
-		t.Home.App.WarnOnce("the program that owns %s does not compact it: only the last record of each key will stay", t.Topic)
+		return g.UnlessForced(t, fmt.Sprintf("the program that owns %s does not compact it: %s", t.Topic, loses))
 	case s.PolicyKnown:
 		return g.UnlessForced(t, fmt.Sprintf("%s is not a compacted topic: %s", t.Topic, loses))
 	case t.Home.BelongsToBroker():

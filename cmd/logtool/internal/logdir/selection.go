@@ -195,7 +195,15 @@ func (s *Selection) ByPattern(t Target, topics []string) bool {
 		return !slices.Contains(topics, t.Topic)
 	}
 	matched := false
-	for _, path := range splitList(strings.Join(s.Args, ",")) {
+	var paths []string
+	for _, arg := range s.Args {
+		if isList(s.App, arg) {
+			paths = append(paths, splitList(arg)...)
+		} else {
+			paths = append(paths, arg)
+		}
+	}
+	for _, path := range paths {
 		given, name := filepath.Base(path), filepath.Base(t.Path)
 		matches, _ := filepath.Match(given, name)
 		if given == name || given == t.Topic || matches && strings.HasPrefix(given, t.Topic+"-") {
@@ -245,7 +253,7 @@ func SelectToDelete(a *app.App, args, topics []string) (*Selection, error) {
 	}
 	for _, t := range s.Logs {
 		if t.File != "" {
-			return nil, app.Hint(fmt.Errorf("%s is a file, and this command changes a whole log", t.File), "name "+t.Path)
+			return nil, app.Hint(fmt.Errorf("%s is a file, and this command changes a whole log", t.File), "name "+typed.ShellWord(t.Path))
 		}
 	}
 	return s, nil
@@ -333,7 +341,7 @@ func expand(a *app.App, arg string) ([]string, error) {
 		return readServerProperties(a, arg)
 	case err == nil || arg == "":
 		return []string{arg}, nil
-	case strings.Contains(arg, ","):
+	case isList(a, arg):
 		return ExpandAll(a, splitList(arg))
 	}
 	d, name := At(a, filepath.Dir(filepath.Clean(arg))), filepath.Base(arg)
@@ -362,6 +370,19 @@ func expand(a *app.App, arg string) ([]string, error) {
 		return []string{arg}, nil
 	}
 	return partitions, nil
+}
+
+// isList reports whether the commas in arg separate paths. They do not if they belong to the name of something that exists.
+func isList(a *app.App, arg string) bool {
+	comma := strings.LastIndexByte(arg, ',')
+	if comma < 0 {
+		return false
+	}
+	if end := strings.IndexAny(arg[comma:], "/"+string(filepath.Separator)); end >= 0 {
+		arg = arg[:comma+end]
+	}
+	matches, _ := filepath.Glob(arg) // a malformed pattern matches nothing
+	return len(matches) == 0 && !exists(a, arg)
 }
 
 func splitList(list string) (items []string) {

@@ -1,9 +1,12 @@
 package monitor
 
 import (
+	"context"
 	"io"
 	"log/slog"
 	"strings"
+
+	"github.com/seglog/seglog/internal/engine/retention"
 )
 
 // JSONLog replaces stderr, so that every line there is JSON. It turns logtool's own warnings and errors
@@ -26,4 +29,25 @@ func (j JSONLog) Write(b []byte) (int, error) {
 		log.Info(text)
 	}
 	return len(b), nil
+}
+
+// OnlyDeletions drops the lines below the level of warnings, except for those that report deleted segments.
+type OnlyDeletions struct{ slog.Handler }
+
+// Handle implements slog.Handler.
+func (h OnlyDeletions) Handle(ctx context.Context, r slog.Record) error {
+	if r.Level < slog.LevelWarn && r.Message != retention.Removed {
+		return nil
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
+// WithAttrs implements slog.Handler.
+func (h OnlyDeletions) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return OnlyDeletions{h.Handler.WithAttrs(attrs)}
+}
+
+// WithGroup implements slog.Handler.
+func (h OnlyDeletions) WithGroup(name string) slog.Handler {
+	return OnlyDeletions{h.Handler.WithGroup(name)}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/control"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 )
 
 func newCompactCommand(a *app.App) *cobra.Command {
@@ -31,8 +32,8 @@ misses those deletions. --full compacts the whole log even if nothing is dirty.
 
 In a log directory, select topics with --topic. The cleaner checkpoint is updated, so a
 broker continues from there. A glob selects only topics whose policy is compact. Another
-topic of a broker or server is refused without --force; one of an embedding program is
-compacted with a warning. The topic's own settings replace the defaults below.
+topic is refused without --force TOPIC. So is a log that records no policy, unless it is the
+only PATH. The topic's own settings replace the defaults below.
 
 The command is safe to interrupt. It needs 24 bytes of memory per distinct key in the
 dirty part of the log; with less, it makes several passes.`,
@@ -86,6 +87,9 @@ func (o *compactOptions) run(ctx context.Context, args []string) error {
 	if err := o.Allow(s.Logs, o.CheckCompacted); err != nil {
 		return err
 	}
+	if err := o.checkUnknownPolicies(s); err != nil {
+		return err
+	}
 	o.opened = map[*logdir.Dir]*seglog.Dir{}
 	err = s.Visit(ctx, func(t logdir.Target) error { return o.one(ctx, s, t) })
 	for _, d := range o.opened {
@@ -105,6 +109,21 @@ func (o *compactOptions) skipUncompacted(s *logdir.Selection) {
 	if len(skipped.List) > 0 {
 		o.app.Warnf("skipped %s: a glob selects only topics with cleanup.policy=compact", skipped.String())
 	}
+}
+
+// checkUnknownPolicies refuses a log that records no policy among several arguments, which may come from a glob that
+// the shell has expanded.
+func (o *compactOptions) checkUnknownPolicies(s *logdir.Selection) error {
+	for _, t := range s.Logs {
+		if len(s.Args) == 1 || t.Settings().PolicyKnown || o.Forces(t) {
+			continue
+		}
+		reason := t.Path + " is not known to be compacted: compaction would leave only the last record of each key"
+		if err := o.Refuse(o.app, reason, "--force "+typed.ShellWord(t.ForceName())+", if you are sure"); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // one compacts one log and prints the result.

@@ -81,7 +81,7 @@ func (s *serve) configure(args []string) (server.Config, error) {
 	}
 	config.Server.AllowUnauthenticatedNetwork = config.Server.AllowUnauthenticatedNetwork || s.network
 	config.Server.AllowUnencryptedNetwork = config.Server.AllowUnencryptedNetwork || s.unencrypted
-	config.Server.Logger, config.Dir.Logger = s.logger(slog.LevelInfo), s.logger(slog.LevelWarn)
+	config.Server.Logger, config.Dir.Logger = s.logger(slog.LevelInfo), s.dirLogger()
 	config.Listeners, err = s.listeners(config, users)
 	if err != nil {
 		return config, err
@@ -237,6 +237,15 @@ func (s *serve) logger(level slog.Level) *slog.Logger {
 		return log.Logger(level)
 	}
 	return slog.New(slog.NewTextHandler(s.app.Stderr, &slog.HandlerOptions{Level: level}))
+}
+
+// dirLogger returns the logger of the directory. Without -v it has the warnings and the deletions of segments, but not the
+// lines of each partition's open and compaction.
+func (s *serve) dirLogger() *slog.Logger {
+	if s.app.Verbose {
+		return s.logger(slog.LevelDebug)
+	}
+	return slog.New(monitor.OnlyDeletions{Handler: s.logger(slog.LevelInfo).Handler()})
 }
 
 // protect runs the safety checks on an existing directory, before the server changes anything in it.

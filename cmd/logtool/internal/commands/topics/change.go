@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -142,8 +144,11 @@ func newAlterCommand(a *app.App) *cobra.Command {
 		Use:   "alter DIR TOPIC",
 		Short: "change a topic's settings, or add partitions",
 		Long: `Change the given settings of a topic, and keep its others. A lower retention deletes records
-at the broker's next check. Partitions can only be added, which sends most keys to another
-partition. A compacted topic then keeps their old values, so it needs --force TOPIC.`,
+at the broker's next check. If the change would delete records by a limit or a policy that no
+--set names, such as the default retention.ms, it needs --force TOPIC.
+
+Partitions can only be added, which sends most keys to another partition. A compacted topic
+then keeps their old values, so it needs --force TOPIC too.`,
 		Example: "  logtool topics alter kafka://localhost:9092/orders --set retention.ms=86400000\n" +
 			"  logtool topics alter data orders --unset retention.ms --partitions 6",
 	}
@@ -176,6 +181,9 @@ func (c *change) alter(ctx context.Context) error {
 			if err := c.checkUncompacted(ctx, client, settings); err != nil {
 				return err
 			}
+		}
+		if err := c.checkUnnamedLimits(ctx, client, found, settings); err != nil {
+			return err
 		}
 		c.warnOfUnknown(ctx, client)
 		if len(settings)+len(c.unset) > 0 {
@@ -321,8 +329,9 @@ func (c *change) deleteUnlisted(ctx context.Context, notFound error) error {
 func (c *change) deleteTopic(ctx context.Context, t topic, what string) (err error) {
 	verb := "would delete"
 	if !c.DryRun && !c.Yes {
-		err = c.app.Confirm(ctx, "delete "+what+" and all its records?", "nothing was deleted")
+		err = c.confirmDeletion(ctx, what)
 	}
+	kept := c.linkTargets()
 	switch {
 	case err != nil:
 	case !c.DryRun:
@@ -334,7 +343,52 @@ func (c *change) deleteTopic(ctx context.Context, t topic, what string) (err err
 	if out := c.app.Out; err != nil {
 		return err
 	} else if out.JSON() {
-		return out.Emit(t.object(out, "deleted_topic").Bool("dry_run", c.DryRun))
+		obj := t.object(out, "deleted_topic").Bool("dry_run", c.DryRun)
+		if len(kept) > 0 {
+			obj.Value("kept", kept)
+		}
+		return out.Emit(obj)
+	}
+	if len(kept) > 0 {
+		what += ", but not the targets of its symbolic links; records stay in " + app.Visible(strings.Join(kept, ", "))
 	}
 	return c.app.Out.Linef("%s %s", verb, what)
+}
+
+// confirmDeletion asks the user. The answer may take long, so it then checks that the name has not passed to another topic.
+func (c *change) confirmDeletion(ctx context.Context, what string) error {
+	before := c.currentID(ctx)
+	if err := c.app.Confirm(ctx, "delete "+what+" and all its records?", "nothing was deleted"); err != nil {
+		return err
+	}
+	if c.currentID(ctx) != before {
+		return fmt.Errorf("nothing was deleted: topic %s was deleted or created again meanwhile", c.name)
+	}
+	return nil
+}
+
+// currentID returns a text that changes when the topic is created again.
+func (c *change) currentID(ctx context.Context) string {
+	if !kafka.IsURL(c.where) {
+		return logdir.TargetAt(c.app, filepath.Join(c.where, c.name+"-0")).Incarnation(c.app)
+	}
+	found, err := findOnBroker(ctx, c.app, c.where, c.name)
+	if err != nil {
+		return ""
+	}
+	return found[0].id.String()
+}
+
+// linkTargets returns the paths that keep records after the topic is deleted. It cannot see those of a broker.
+func (c *change) linkTargets() (paths []string) {
+	dir := c.app.Shown(c.where) // the directory, if its server does the work
+	if kafka.IsURL(dir) {
+		return nil
+	}
+	if home := logdir.At(c.app, dir); home != nil {
+		for _, p := range home.PartitionsOf(c.name) {
+			paths = append(paths, logfiles.LinkTargets(c.app.FS, home.PartitionPath(p))...)
+		}
+	}
+	return paths
 }

@@ -98,6 +98,9 @@ func (o *trimOptions) run(ctx context.Context, args []string) error {
 	if err := o.ask(ctx, plans); err != nil {
 		return err
 	}
+	for i, plan := range plans {
+		plans[i].links = logfiles.LinkedSegments(o.app.FS, plan.Path)
+	}
 	if err := o.freeFullDisks(plans); err != nil {
 		return err
 	}
@@ -216,6 +219,7 @@ type trimmed struct {
 	logdir.Target
 	segments   []seglog.SegmentInfo
 	holds      []seglog.GroupHold
+	links      map[int64]string // see logfiles.LinkedSegments
 	start, end int64
 	changes    bool // the start moves
 	removed    int  // how many of the segments freeFullDisks has removed
@@ -223,9 +227,9 @@ type trimmed struct {
 
 func (t trimmed) bytes() int64 { return logdir.TotalSize(t.segments) }
 
-// local returns t without its offloaded segments, whose deletion frees no disk space.
+// local returns t without its offloaded and linked segments, whose deletion frees no disk space.
 func (t trimmed) local() trimmed {
-	t.segments = slices.DeleteFunc(slices.Clone(t.segments), func(s seglog.SegmentInfo) bool { return s.Offloaded })
+	t.segments = slices.DeleteFunc(slices.Clone(t.segments), func(s seglog.SegmentInfo) bool { return s.Offloaded || t.links[s.BaseOffset] != "" })
 	return t
 }
 
@@ -307,7 +311,7 @@ func (o *trimOptions) ask(ctx context.Context, plans []trimmed) error {
 func (o *trimOptions) trim(ctx context.Context, plan trimmed) (trimmed, error) {
 	n := len(plan.segments)
 	deleted, err := o.delete(ctx, plan.Target, control.Trim{Start: plan.start, Active: n > plan.removed && plan.segments[n-1].Active})
-	done := trimmed{Target: plan.Target, segments: slices.Concat(plan.segments[:plan.removed], deleted.Segments), start: deleted.Start}
+	done := trimmed{Target: plan.Target, links: plan.links, segments: slices.Concat(plan.segments[:plan.removed], deleted.Segments), start: deleted.Start}
 	if errors.Is(err, seglog.ErrNoSpace) && plan.removed > 0 && plan.removed == len(plan.segments) && !o.before.IsSet() {
 		o.app.WarnOnce("the disk is still full: free more space before you start a writer")
 		return plan, nil
@@ -338,11 +342,17 @@ func (o *trimOptions) print(t trimmed, partition string) error {
 		deleted, is = "would delete", "would be"
 	}
 	for _, s := range t.segments {
-		records := s.LastOffset + 1 - s.BaseOffset
+		records, target := s.LastOffset+1-s.BaseOffset, t.links[s.BaseOffset]
 		var err error
 		if out.JSON() {
-			err = out.Emit(o.app.LogObject("deleted_segment", partition).Int("base_offset", s.BaseOffset).Int("next_offset", s.NextOffset).
-				Int("records", records).Int("size", s.Size).Flag("offloaded", s.Offloaded))
+			obj := o.app.LogObject("deleted_segment", partition).Int("base_offset", s.BaseOffset).Int("next_offset", s.NextOffset).
+				Int("records", records).Int("size", s.Size).Flag("offloaded", s.Offloaded)
+			if target != "" {
+				obj.Text("kept", target)
+			}
+			err = out.Emit(obj)
+		} else if target != "" {
+			err = out.Linef("%s only the symbolic link %020d; its records stay in %s", deleted, s.BaseOffset, app.Visible(target))
 		} else if s.Offloaded {
 			err = out.Linef("%s %020d (%s, %s, offloaded)", deleted, s.BaseOffset, app.Plural(records, "record", "records"), out.Size(s.Size))
 		} else {
