@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/seglog/seglog/internal/dir/checkpoints"
+	"github.com/seglog/seglog/internal/dir/roster"
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 )
@@ -49,8 +50,20 @@ func (d *Dir) forget(parts []*partition) error {
 
 // checkpointedPartitions yields the partitions that the checkpoints list.
 func (d *Dir) checkpointedPartitions(yield func(*checkpoints.Partition) bool) {
+	lost := map[roster.Name]bool{}
+	if !d.roster.IsBrokers() { // a broker moves partitions between its directories, and drops their lines
+		for _, name := range d.roster.AllLost() {
+			lost[name] = true
+		}
+	}
 	for _, p := range d.all() {
+		delete(lost, p.name())
 		if !yield(p.checkpointed) {
+			return
+		}
+	}
+	for name := range lost {
+		if !yield(checkpoints.Lost(name.Topic, name.N)) {
 			return
 		}
 	}

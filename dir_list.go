@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/journal"
@@ -95,25 +96,26 @@ func (d *Dir) Leftovers() []PartitionInfo {
 	return slices.SortedFunc(slices.Values(d.mu.others), func(a, b PartitionInfo) int { return strings.Compare(a.Name, b.Name) })
 }
 
-// warnOfMissingPartitions logs the partitions that the checkpoints list but that have no directory. The
-// next checkpoints drop their lines, so that warning appears at one start only. It also logs a journal
-// that is kept for such partitions, at every start.
+// warnOfMissingPartitions logs the partitions that have no directory and were not deleted. It also logs a journal
+// that is kept for such partitions.
 func (d *Dir) warnOfMissingPartitions() error {
 	missing, err := d.roster.Missing(namesOf(d.all()), d.metadata)
 	if err != nil {
 		return err
 	}
 	for _, p := range missing {
-		advice := "put it back and restart, or give up its records with " + scrub.RepairCommand(d.file(topicPartition{p.Topic, p.Partition}.String()))
+		repair := scrub.RepairCommand(d.file(topicPartition{p.Topic, p.Partition}.String()))
+		advice := "put it back and restart, or give up its records with " + repair
 		if d.roster.IsCopied() {
-			advice = "put it back and restart, fetch it with logtool repair, or delete the topic"
+			advice = "put it back and restart, fetch it with " + repair + " (add --remote URL unless a server has the store), or delete the topic"
 		}
 		d.missingPartition(p, "directory").Raise(d.logger(), "the directory of a partition is missing, with all its records",
 			"advice", advice, "topic", p.Topic, "partition", p.Partition, "checkpointed_offset", p.Offset)
 	}
 	missing, err = journal.KeptFor(d.opts.FS, d.path)
 	for _, p := range missing {
-		d.missingPartition(p, "journal").Raise(d.logger(), "the journal is kept for a missing partition, until one of that name exists; put the original back first, or discard the journal with logtool replay --yes",
+		d.missingPartition(p, "journal").Raise(d.logger(), "the journal is kept for a missing partition, until one of that name exists; put the original back first",
+			"advice", "to discard the journal, stop the writer and run logtool replay "+fault.ShellWord(d.path)+" --yes",
 			"topic", p.Topic, "partition", p.Partition)
 	}
 	return err

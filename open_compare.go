@@ -229,7 +229,8 @@ func (o *opening) inDoubt(refusal error) error {
 	case o.files.Ships && o.tiers.cache == nil && o.opts.Remote.Store == nil:
 		return &doubtError{fmt.Errorf("%w; open it with its remote store to fetch them, or accept the loss with %s", refusal, repair)}
 	}
-	return &doubtError{fmt.Errorf("%w; put the files back and restart, fetch them from a backup with logtool repair --remote URL, or accept the loss with %s", refusal, repair)}
+	return &doubtError{fmt.Errorf("%w; put the files back and restart, fetch them from a backup with %s, or accept the loss with %s",
+		refusal, strings.TrimSuffix(repair, "--yes")+"--remote URL --yes", repair)}
 }
 
 func (o *opening) cannotFetch(err error) error {

@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"path/filepath"
+	"slices"
 	"strings"
 
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/server/internal/catalog"
@@ -86,8 +89,18 @@ func (s *Server) warnOfHoles() {
 				return now != nil && now.ID == t.ID
 			}
 			holes := condition.Condition{Cause: condition.MissingPartition, Subject: t.Name, Lasts: exists}
-			holes.Raise(s.log, "a topic lacks the directories of some partitions; restore them, or create them empty, while the server is stopped",
-				"topic", t.Name, "partitions", missing)
+			holes.Raise(s.log, "a topic lacks the directories of some partitions",
+				"topic", t.Name, "partitions", missing, "advice", s.adviceForHole(t.Name, missing[0]))
 		}
 	}
+}
+
+// adviceForHole says how a topic gets a partition back. An empty directory does not replace one that is lost.
+func (s *Server) adviceForHole(topic string, n int32) string {
+	const putBack = "stop the server, and put each directory back; or "
+	path := filepath.Join(s.dir.Path(), fmt.Sprintf("%s-%d", topic, n))
+	if slices.Contains(s.dir.LostPartitions(topic), n) {
+		return putBack + "give up its records with " + fault.RepairCommand(path)
+	}
+	return putBack + "if it never had records, create it with mkdir " + fault.ShellWord(path)
 }

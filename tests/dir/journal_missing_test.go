@@ -60,7 +60,7 @@ func TestTheJournalIsKeptForAMissingPartition(t *testing.T) {
 		if round > 0 {
 			disk = powerCut(disk)
 		} else {
-			require.NoError(t, dir.Close()) // drops b-0 from the checkpoints
+			require.NoError(t, dir.Close()) // b-0 is listed as lost
 		}
 	}
 	_, err := journal.Replay(disk.FS(), "logs", false)

@@ -15,7 +15,8 @@
 //   - The lines of a deleted partition are dropped before a new partition of that name is created.
 //
 // When a checkpoint is written, the lines of partitions that are not in the directory are dropped, as in Kafka. The
-// lines of partitions that have not been opened, or cannot be opened, are unchanged.
+// lines of partitions that have not been opened, or cannot be opened, are unchanged. So are those of lost partitions,
+// except in a broker's directory.
 package checkpoints
 
 import (
@@ -59,7 +60,7 @@ type Log interface {
 type Partition struct {
 	topic string
 	n     int32
-	log   func() Log
+	log   func() Log // nil if the partition is lost
 
 	recoveryPoint, logStart int64 // guarded by Files.mu
 	highWatermark           int64 // -1 if there is none
@@ -70,6 +71,10 @@ type Partition struct {
 func NewPartition(topic string, n int32, log func() Log) *Partition {
 	return &Partition{topic: topic, n: n, log: log, recoveryPoint: logfiles.UnknownOffset, highWatermark: -1}
 }
+
+// Lost returns a partition whose directory is lost. The files keep its lines, because nothing else records where it has
+// ended. It is valid only among the partitions that New is given.
+func Lost(topic string, n int32) *Partition { return &Partition{topic: topic, n: n} }
 
 // CheckpointedHighWatermark returns the high watermark that Files.Fill has found, or -1.
 func (p *Partition) CheckpointedHighWatermark() int64 { return p.highWatermark }
@@ -270,6 +275,9 @@ func (c *Files) find(kind Kind, p *Partition) (offset int64, listed bool) {
 
 // line returns the offset that a file should list for a partition.
 func (c *Files) line(kind Kind, p *Partition) (offset int64, listed bool) {
+	if p.log == nil {
+		return c.find(kind, p)
+	}
 	switch l := p.log(); {
 	case kind == HighWatermark:
 		return p.HighWatermark()

@@ -1,6 +1,11 @@
 package journal
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/seglog/seglog/internal/files/checkpoint"
@@ -12,7 +17,7 @@ import (
 // This file keeps a journal for partitions that were moved out of the log directory before the replay.
 
 // missingOf returns the path of the file that lists the partitions for which a journal file is kept. The
-// checkpoints cannot serve for long, because a writer drops the lines of missing partitions.
+// checkpoints do not say whether a partition was lost before or after that file was written.
 func missingOf(path string) string { return strings.TrimSuffix(path, fileSuffix) + ".missing" }
 
 // KeptFor returns the missing partitions for which Replay keeps the journal of a log directory. The
@@ -43,7 +48,27 @@ func missingPartitions(fsys vfs.FS, root string, lists ...string) ([]checkpoint.
 			expected = append(expected, checkpoint.OffsetEntry{Topic: dir.Topic, Partition: dir.Partition})
 		}
 	}
-	return checkpoint.MissingOrEmpty(fsys, root, expected, lists...)
+	missing, err := checkpoint.MissingOrEmpty(fsys, root, expected, lists...)
+	if len(missing) == 0 {
+		return nil, err
+	}
+	kept := map[string]bool{}
+	nameOf := func(p checkpoint.OffsetEntry) string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+	for _, path := range lists {
+		lines, _, _ := checkpoint.ReadOffsets(fsys, path) // MissingOrEmpty has returned its errors
+		for _, p := range lines {
+			kept[nameOf(p)] = true
+		}
+	}
+	// The open that lists a partition as lost has noted it for the journal of that time. Later ones have none of its records.
+	return slices.DeleteFunc(missing, func(p checkpoint.OffsetEntry) bool {
+		name := nameOf(p)
+		if kept[name] || list.Get(name).State != partitionlist.Lost {
+			return false
+		}
+		_, err := fsys.Stat(filepath.Join(root, name))
+		return errors.Is(err, fs.ErrNotExist)
+	}), nil
 }
 
 // unneeded returns the journal files from which no missing partition can need records. For each of the

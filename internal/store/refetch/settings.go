@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
@@ -62,7 +63,7 @@ func (f SettingsFile) IsAbsent(fsys vfs.FS, dir string) bool {
 // Loss returns the error for a log directory that has lost the file.
 func (f SettingsFile) Loss(dir string) error {
 	return fmt.Errorf("%s is absent, and with it %s; put it back, or run logtool repair %s --yes (with --remote URL if a store has a copy)",
-		filepath.Join(dir, f.Name), f.Holds, dir)
+		filepath.Join(dir, f.Name), f.Holds, fault.ShellWord(dir))
 }
 
 // Fetch writes the store's copy of the file into the log directory. It reports whether there is one. `top` is the

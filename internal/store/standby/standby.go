@@ -165,7 +165,7 @@ func (s *standby) step(ctx context.Context) (outcome, error) {
 		return s.open(nil) // only the directory that owns a damaged history can continue it
 	case errors.Is(err, backup.ErrInvalid) && backup.IsCopy(s.Restore.FS, s.Restore.Target):
 		return pollLater, fmt.Errorf("%w; if the writer's directory is lost, stop this server and run logtool promote %s",
-			err, s.Restore.Target)
+			err, fault.ShellWord(s.Restore.Target))
 	case err != nil:
 		return pollLater, err
 	}

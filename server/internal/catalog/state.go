@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -39,7 +40,7 @@ func (c *Catalog) load() (err error) {
 		return nil
 	case errors.As(err, &syntax):
 		return fmt.Errorf("%w: %w; to start with a new cluster id, remove the file and run logtool repair %s --yes",
-			seglog.ErrCorrupt, err, c.dir.Path())
+			seglog.ErrCorrupt, err, fault.ShellWord(c.dir.Path()))
 	case err == nil && c.state.Version != serverfile.Version:
 		path := filepath.Join(c.dir.Path(), layout.ServerStateName)
 		return fmt.Errorf("%s has version %d, and this seglog reads version %d", path, c.state.Version, serverfile.Version)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -36,7 +37,7 @@ func (a *App) openLog(dir string, opts seglog.Options) (*seglog.Log, error) {
 		return nil, err
 	}
 	if !info.IsDir() {
-		return nil, Hint(fmt.Errorf("%s is a file, not the directory of a log", dir), "logtool dump "+dir)
+		return nil, Hint(fmt.Errorf("%s is a file, not the directory of a log", dir), "logtool dump "+typed.ShellWord(dir))
 	}
 	a.WarnOfJournal(dir)
 	a.CheckRemote(dir)
@@ -93,7 +94,7 @@ func (a *App) WarnOfJournal(dir string) {
 		return
 	}
 	if _, appends, _ := logfiles.WithJournal(a.FS, dir); appends > 0 {
-		a.WarnOnce("the segment files are incomplete, the newest records are only in the journal: run logtool replay %s", logfiles.JournalDirectory(a.FS, dir))
+		a.WarnOnce("the segment files are incomplete, the newest records are only in the journal: run logtool replay %s", typed.ShellWord(logfiles.JournalDirectory(a.FS, dir)))
 	} else {
 		a.WarnOfMissingJournal(dir)
 	}
@@ -117,7 +118,7 @@ func (a *App) OpenToWrite(dir string, opts seglog.Options) (*seglog.Log, error) 
 	opts.Tiered = opts.Tiered && opts.Remote.Store != nil
 	log, err := seglog.Open(dir, opts)
 	if errors.Is(err, seglog.ErrCorrupt) {
-		return nil, Hint(err, "logtool repair "+dir+" to see the possible repairs, or logtool verify "+dir)
+		return nil, Hint(err, "logtool repair "+typed.ShellWord(dir)+" to see the possible repairs, or logtool verify "+typed.ShellWord(dir))
 	}
 	if err != nil {
 		return nil, err

@@ -21,6 +21,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/bench"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 )
 
 const defaultCopyBytes = 256 << 20
@@ -325,7 +326,7 @@ func (o *benchOptions) measure(ctx context.Context, log *seglog.Log, p *bench.Pa
 	case errors.Is(err, bench.ErrEmpty):
 		return app.NotFoundf("%s: %v", log.Dir(), err)
 	case errors.Is(err, bench.ErrWrong):
-		return app.Hint(app.Damagef("%v", err), "logtool verify "+log.Dir())
+		return app.Hint(app.Damagef("%v", err), "logtool verify "+typed.ShellWord(log.Dir()))
 	}
 	return err
 }

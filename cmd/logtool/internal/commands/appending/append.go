@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -148,6 +149,9 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 		stdin = newTextReader(stdin)
 	}
 	err = a.all(cmd.Context(), app.ReadBlocks(cmd.Context(), stdin, o.maxLine), parse)
+	if errors.Is(err, app.ErrUsage) && a.lines > 0 && a.failed == nil && !o.DryRun {
+		err = afterStoredLines(o.app, err, a.lines)
+	}
 	if lines > 0 && withKey == 0 {
 		o.app.Warnf("no line has the --key-delim %q, so no record has a key", delim)
 	}
@@ -188,7 +192,7 @@ func (o *appendOptions) open(a *appender, dir string) (batchSink, error) {
 		dry.end = log.Offsets().End
 		log.Close()
 	case missing && !o.create:
-		return nil, app.Hint(err, "logtool append "+dir+" --create, which creates a new log")
+		return nil, app.Hint(err, "logtool append "+typed.ShellWord(dir)+" --create, which creates a new log")
 	case !missing && (o.DryRun || !errors.Is(err, seglog.ErrCorrupt)):
 		return nil, err
 	}
@@ -267,7 +271,7 @@ func (o *appendOptions) checkNew(t logdir.Target) error {
 	switch {
 	case home == nil:
 	case t.Home == nil && slices.ContainsFunc(home.Missing(), func(p layout.Dir) bool { return p.Topic == filepath.Base(t.Path) }):
-		return app.Hint(app.Damagef("%s names a topic whose partitions are lost", t.Path), "logtool verify "+home.Path)
+		return app.Hint(app.Damagef("%s names a topic whose partitions are lost", t.Path), "logtool verify "+typed.ShellWord(home.Path))
 	case !brokermeta.HadBroker(o.app.FS, home.Path):
 		if home.Marked && t.Home == nil {
 			o.app.Warnf("%s is not named TOPIC-NUMBER, so it is not a partition of %s and will not be listed or served", t.Path, home.Path)

@@ -45,6 +45,16 @@ func rejectedLine(number int, cause error) error {
 	return err
 }
 
+// afterStoredLines completes the error for a bad line that follows `lines` accepted ones. Without it, a user who
+// corrects the input or a flag, and runs the command again, stores those lines twice.
+func afterStoredLines(a *app.App, err error, lines int) error {
+	resume := fmt.Sprintf("the lines before line %d are appended, so pipe the input through tail -n +%[1]d, or they are stored twice", lines+1)
+	if try := a.Advice(err); try != a.UsageHint {
+		return app.Hint(err, try+"; "+resume)
+	}
+	return app.Hint(err, "correct the input; "+resume)
+}
+
 // textReader is a reader of package textfile that returns all the text that has arrived, and not 4 KiB at a time.
 type textReader struct {
 	raw  *bufio.Reader

@@ -20,6 +20,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/kafkadump"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
@@ -137,7 +138,7 @@ func (o *dumpOptions) run(ctx context.Context, a *app.App, paths []string) error
 		}
 	}
 	if d.damage > 0 {
-		return app.Hint(app.Damagef("%s: %s damaged", damaged, app.Plural(d.damage, "range is", "ranges are")), "logtool verify "+damaged)
+		return app.Hint(app.Damagef("%s: %s damaged", damaged, app.Plural(d.damage, "range is", "ranges are")), "logtool verify "+typed.ShellWord(damaged))
 	}
 	return nil
 }

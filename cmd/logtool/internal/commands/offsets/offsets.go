@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/offsetslog"
@@ -339,7 +340,7 @@ func (d *Dir) Close(err error) error {
 		err = app.Hint(misplaced, "pass --partitions N, the broker's offsets.topic.num.partitions")
 	}
 	if errors.Is(err, seglog.ErrCorrupt) {
-		err = app.Hint(err, "logtool verify "+d.path+", then logtool repair on the damaged partitions")
+		err = app.Hint(err, "logtool verify "+typed.ShellWord(d.path)+", then logtool repair on the damaged partitions")
 	}
 	if err != nil {
 		return err
@@ -352,10 +353,10 @@ func (d *Dir) Close(err error) error {
 	}
 	if st.Damaged > 0 {
 		return app.Hint(app.Damagef("%s of %s cannot be read: the offsets committed there are missing from the results", app.Plural(int64(st.Damaged), "range", "ranges"), offsetslog.Topic),
-			"logtool verify "+d.path)
+			"logtool verify "+typed.ShellWord(d.path))
 	}
 	if d.unreadShares != nil {
-		return app.Hint(app.Damagef("some states of share groups are missing from the results: %v", d.unreadShares), "logtool verify "+d.path)
+		return app.Hint(app.Damagef("some states of share groups are missing from the results: %v", d.unreadShares), "logtool verify "+typed.ShellWord(d.path))
 	}
 	return nil
 }

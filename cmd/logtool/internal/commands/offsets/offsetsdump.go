@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/kafkadump"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
@@ -68,7 +69,7 @@ func (o *offsetsDumpOptions) run(ctx context.Context, path string) error {
 		}
 	}
 	if d.bad > 0 {
-		return app.Hint(app.Damagef("%s: %s", path, app.Plural(d.bad, "record or range could not be read", "records or ranges could not be read")), "logtool verify "+path)
+		return app.Hint(app.Damagef("%s: %s", path, app.Plural(d.bad, "record or range could not be read", "records or ranges could not be read")), "logtool verify "+typed.ShellWord(path))
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
@@ -125,7 +126,7 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 		o.app.Incomplete("%v may be lost or outdated: their segment is another version than the log has recorded", r)
 	}
 	if checked.Damage > 0 {
-		return app.Hint(app.Damagef("the new log has %s", app.Plural(int64(checked.Damage), "problem", "problems")), "logtool verify "+o.output)
+		return app.Hint(app.Damagef("the new log has %s", app.Plural(int64(checked.Damage), "problem", "problems")), "logtool verify "+typed.ShellWord(o.output))
 	}
 	switch {
 	case report.Records > 0 && slices.ContainsFunc(report.LeftOut, isDamage):

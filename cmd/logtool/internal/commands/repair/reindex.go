@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 )
 
 func newReindexCommand(a *app.App) *cobra.Command {
@@ -102,7 +103,7 @@ func (o *reindexOptions) reindex(ctx context.Context, t logdir.Target, one bool)
 	}
 	progress.Clear()
 	if errors.Is(err, seglog.ErrOption) {
-		return app.Hint(app.NotFoundf("%s has no segment with base offset %d", dir, o.only), "logtool ls "+dir)
+		return app.Hint(app.NotFoundf("%s has no segment with base offset %d", dir, o.only), "logtool ls "+typed.ShellWord(dir))
 	}
 	if len(report.Segments) > 0 || err == nil { // print partial results before the error
 		if printErr := o.print(report); err == nil {
@@ -120,7 +121,7 @@ func (o *reindexOptions) reindex(ctx context.Context, t logdir.Target, one bool)
 	}
 	for _, s := range report.Segments {
 		if s.Damage != nil {
-			return app.Hint(app.Damagef("skipped a damaged range: %v", s.Damage), "logtool verify "+dir)
+			return app.Hint(app.Damagef("skipped a damaged range: %v", s.Damage), "logtool verify "+typed.ShellWord(dir))
 		}
 	}
 	return nil

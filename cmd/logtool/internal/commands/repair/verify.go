@@ -393,13 +393,13 @@ func (o *verifyOptions) advise(path string, r seglog.VerifyReport) string {
 	case file == layout.TiersName:
 		return health.RestoreTiered
 	case filepath.Base(path) == file:
-		return "logtool dump " + path
+		return "logtool dump " + typed.ShellWord(path)
 	case inLog && logdir.OmittedStore(o.app, path) != "":
 		return logdir.WithStore(o.app, path, "logtool repair "+typed.ShellWord(path)+" --yes")
 	case inLog:
-		return fmt.Sprintf("logtool recover %s --output-dir %s", path, o.outputFor(path))
+		return fmt.Sprintf("logtool recover %s --output-dir %s", typed.ShellWord(path), typed.ShellWord(o.outputFor(path)))
 	case inIndex && r.Segments > 0 && !logdir.IsLogFile(path):
-		return "logtool reindex " + path
+		return "logtool reindex " + typed.ShellWord(path)
 	}
 	return ""
 }

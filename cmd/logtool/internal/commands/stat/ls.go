@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -126,7 +127,7 @@ func damageMet(log *seglog.Log, dir string) error {
 	if err != nil || len(stats.Recovery.Damaged) == 0 {
 		return err
 	}
-	return app.Hint(app.Damagef("%v", stats.Recovery.Damaged[0]), "logtool verify "+dir)
+	return app.Hint(app.Damagef("%v", stats.Recovery.Damaged[0]), "logtool verify "+typed.ShellWord(dir))
 }
 
 // listing is one run of ls.

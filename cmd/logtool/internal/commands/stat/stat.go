@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/profile"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -100,7 +101,7 @@ func (o *statOptions) run(ctx context.Context, a *app.App, t logdir.Target) erro
 		err = s.print()
 	}
 	if err == nil && s.damage > 0 {
-		err = app.Hint(fmt.Errorf("%s: %w", dir, s.damaged()), "logtool verify "+dir)
+		err = app.Hint(fmt.Errorf("%s: %w", dir, s.damaged()), "logtool verify "+typed.ShellWord(dir))
 	}
 	return err
 }
