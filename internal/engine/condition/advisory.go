@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/engine/properties"
 )
 
@@ -65,7 +64,7 @@ func AdviseOfPolicy(log *slog.Logger, path, message string, args ...any) {
 // timestamp in the future is younger than the minimum compaction lag until that time.
 func BlockedCompaction(log *slog.Logger, path string, lasts func() bool, from, offset int64, until time.Time) {
 	advisory(FutureTime, path, lasts).Raise(log, "a timestamp in the future blocks compaction", "from", from, "offset", offset, "until", until.UTC(),
-		"advice", "logtool compact "+fault.ShellWord(path)+" --active --min-lag 0 compacts past it once")
+		"advice", "logtool compact --active --min-lag 0 compacts past it once")
 }
 
 // BlockedRetention reports that a record with a timestamp in the future keeps its segment and all later ones.

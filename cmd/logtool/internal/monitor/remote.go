@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/base/fault"
 )
 
 // These metrics exist only with a remote store.
@@ -100,7 +100,7 @@ func remoteHealth(stats seglog.RemoteStats, interval time.Duration) error {
 		late := fmt.Errorf("remote store %s is %v behind, and the limit is %v", stats.Store, stats.Lag.Round(time.Second), limit)
 		return errors.Join(late, stats.Err)
 	case stats.Damage != nil:
-		return fmt.Errorf("remote store %s has lost or damaged offloaded records: %w; run: logtool verify %s", stats.Store, stats.Damage, typed.ShellWord(stats.Store))
+		return fmt.Errorf("remote store %s has lost or damaged offloaded records: %w; run: logtool verify %s", stats.Store, stats.Damage, fault.ShellWord(stats.Store))
 	case stats.TierErr != nil && stats.Err == nil: // an outage of the store counts as lag
 		return fmt.Errorf("remote store %s: segments cannot leave the disk: %w", stats.Store, stats.TierErr)
 	}
