@@ -24,7 +24,7 @@ var allowedImports = map[string][]string{
 
 	"internal/files/manifest":      {"internal/base/cuts", "segment", "internal/base/crc32c", "internal/vfs"},
 	"internal/files/partitionlist": {"internal/base/crc32c", "internal/vfs"},
-	"internal/store/refetch": {"internal/files/serverfile", "internal/files/leaderepoch", "internal/base/crc32c", "internal/files/brokermeta", "internal/files/partitionlist", "internal/files/topicfile",
+	"internal/store/refetch": {"internal/base/fault", "internal/files/serverfile", "internal/files/leaderepoch", "internal/base/crc32c", "internal/files/brokermeta", "internal/files/partitionlist", "internal/files/topicfile",
 		"internal/files/producerstate", "internal/engine/keyindex", "internal/files/manifest", "record", "segment", "internal/store/backup", "internal/files/checkpoint", "internal/files/layout", "internal/engine/logfiles", "internal/files/partitionlist",
 		"internal/store/tier", "internal/vfs"},
 
@@ -122,8 +122,8 @@ var allowedImports = map[string][]string{
 	"internal/files/dynamic":  {"internal/files/jsonfile", "internal/files/layout", "internal/vfs"},
 	"server/internal/limit":   {},
 	"server/internal/shape":   {},
-	"server/internal/catalog": {"internal/files/partitionlist", "internal/files/serverfile", "", "internal/engine/properties", "internal/files/checkpoint", "internal/files/layout", "internal/vfs"},
-	"server": {"internal/files/serverfile", "internal/files/topicfile", "internal/engine/condition", "share", "internal/files/brokermeta", "internal/base/wire", "internal/engine/handles", "internal/base/waiting", "", "offsetslog", "record", "txn", "internal/files/layout", "internal/engine/properties", "server/internal/catalog", "server/internal/shape",
+	"server/internal/catalog": {"internal/base/fault", "internal/files/partitionlist", "internal/files/serverfile", "", "internal/engine/properties", "internal/files/checkpoint", "internal/files/layout", "internal/vfs"},
+	"server": {"internal/base/fault", "internal/files/serverfile", "internal/files/topicfile", "internal/engine/condition", "share", "internal/files/brokermeta", "internal/base/wire", "internal/engine/handles", "internal/base/waiting", "", "offsetslog", "record", "txn", "internal/files/layout", "internal/engine/properties", "server/internal/catalog", "server/internal/shape",
 		"internal/vfs", "server/access", "server/internal/admin", "server/internal/auth", "internal/broker/certs", "internal/files/dynamic", "server/internal/limit"},
 
 	"internal/cluster/kafka":     {"internal/files/textfile", "internal/base/bound", "internal/base/waiting", "", "share", "internal/base/wire", "offsetslog", "record", "txn", "internal/vfs"},
