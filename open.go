@@ -110,7 +110,9 @@ func (l *Log) open() (opened *Log, err error) {
 		return opened, nil
 	}
 	o := opening{Log: l}
-	if err = l.files.Claim(o.plan); err == nil {
+	if err = l.files.Claim(o.plan); len(o.found.Extra) > 0 { // a repair also ends any other refusal
+		err = &doubtError{l.files.RefuseExtra(o.found)}
+	} else if err == nil {
 		err = l.claimStore(o.remote, l.lacksLocally(o.remote, o.found))
 	}
 	if isLoss(err) && l.files.IsCopyOfOpenLog() {

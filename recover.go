@@ -153,6 +153,9 @@ func (l *Log) addFileFindings() {
 			FirstOffset: replaced.First, LastOffset: replaced.Next - 1, Err: logfiles.ErrReplaced,
 		})
 	}
+	for _, base := range f.Extra { // a read-only log opens without them
+		r.Damaged = append(r.Damaged, logfiles.ExtraError(base))
+	}
 }
 
 // knownGaps returns the value for State.KnownGaps in a log that another program wrote. Gaps below

@@ -21,6 +21,9 @@ import (
 // apply makes the repairs. The steps are ordered so that after an interruption at any point, the log
 // can be opened, and a second repair gives the same result.
 func (r *repairing) apply() error {
+	if err := r.log.SetExtraAside(r.dir); err != nil { // first, because the state is the evidence against them
+		return err
+	}
 	loses, err := r.givesUpRecords()
 	if err != nil {
 		return err

@@ -112,7 +112,7 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 		return found, err
 	}
 	found.Suffix = nil // the .swap files have their final names now
-	if found = found.WithoutBegun(l.FS, l.Path); len(found.Begun) == 0 {
+	if found = found.OnlyOwn(l.FS, l.Path, true); len(found.Begun) == 0 {
 		return found, nil
 	}
 	if err := l.RemoveCleanMarker(); err != nil {

@@ -223,6 +223,7 @@ func (f *findings) sort(p verify.Problem) {
 	case p.Severity == verify.Note, p.Kind == "orphan": // opening the log for writing removes orphans
 	case p.Kind == "segment_replaced":
 		f.replaced = append(f.replaced, file.Base)
+	case p.Kind == "segment_extra": // f.dir has them
 	case p.Kind == "manifest_lost": // the repair lists the segments again
 	case p.Kind == "truncation_pending": // locking the log completes it
 	case file.Kind == layout.Log && f.inLog(file.Base, p):

@@ -73,8 +73,8 @@ type RepairReport struct {
 	// Rebuilt names the derived files that are rebuilt: indexes, transaction indexes, the leader
 	// epoch checkpoint, and a damaged seglog.rewound, which becomes a rewind to the log end.
 	Rebuilt []string
-	// SetAside names the damaged small files that are not rebuilt. They are renamed with the suffix
-	// ".cut".
+	// SetAside names the damaged small files that are not rebuilt, and the segments that are not part of the log. They
+	// are renamed with the suffix ".cut".
 	SetAside []string
 	// Missing is the range of offsets at the log end that were once durable but are not in the log. The
 	// range is empty if First equals Next. After the repair, new records get offsets after this range.
@@ -319,6 +319,9 @@ func (r *repairing) plan() (err error) {
 		r.announce(base, r.segments[i])
 	}
 	r.report.SetAside = slices.Concat(r.conflicts, r.aside)
+	for _, base := range r.dir.Extra {
+		r.report.SetAside = append(r.report.SetAside, layout.LogName(base))
+	}
 	r.report.Replaced = l.ReplacedOffsets()
 	if f := l.Findings; f.LostSegment > 0 || len(f.Replaced) > 0 {
 		r.report.Rebuilt = append(r.report.Rebuilt, layout.ManifestName)

@@ -26,12 +26,8 @@ import (
 // directory checks the log in v.dir.
 func (v *verification) directory() error {
 	v.writer() // check before listing: a writer could change the directory and then exit
-	to := int64(math.MaxInt64)
-	if v.still {
-		to = 0 // nothing needs to be pinned
-	}
 	v.history = v.readHistory()
-	pinned, err := logfiles.Pin(v.opts.FS, v.dir, 0, to)
+	pinned, err := v.pin()
 	if errors.Is(err, fault.ErrNotALog) && v.log.IsUnfinished() {
 		return v.fileProblem(Note, "in_progress", layout.LogName(v.log.State.LogStartOffset),
 			"the creation or a truncation of the log is unfinished: completed when the log is next opened for writing")
@@ -75,6 +71,13 @@ func (v *verification) directory() error {
 		return err
 	}
 	return v.brokersEnd()
+}
+
+func (v *verification) pin() (*logfiles.Pinned, error) {
+	if v.still {
+		return logfiles.PinStill(v.opts.FS, v.dir)
+	}
+	return logfiles.Pin(v.opts.FS, v.dir, 0, math.MaxInt64)
 }
 
 // measure computes the total bytes for Progress.
@@ -167,9 +170,13 @@ func (v *verification) other(f layout.File, found logfiles.Segments) error {
 	if slices.Contains(found.Begun, f.Base) && f.Kind != layout.Snapshot {
 		return v.fileProblem(Note, "leftover", f.Name, "left by a failed roll: removed when the log is next opened for writing")
 	}
+	if f.Kind == layout.Log && slices.Contains(found.Extra, f.Base) {
+		return v.fileProblem(Damage, "segment_extra", f.Name, "%v", logfiles.ErrExtra)
+	}
 	switch f.Kind {
 	case layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex:
 		switch {
+		case slices.Contains(found.Extra, f.Base):
 		case slices.Contains(v.lostBases, f.Base):
 			return v.fileProblem(Warning, "orphan", f.Name, "its .log file is lost")
 		case !slices.Contains(found.Bases, f.Base) && !v.writer(): // a writer deletes the .log before its indexes

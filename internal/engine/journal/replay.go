@@ -183,7 +183,7 @@ func readEntries(fsys vfs.FS, path string, logs []Replayed) (map[uint64][]entry,
 // restore writes entries to their segment, and fsyncs it. It also rewrites entries that appear to
 // be present: after a failed fsync, the page cache may hold data that the disk does not.
 func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) (err error) {
-	if len(entries) == 0 {
+	if len(entries) == 0 || checkpoint.HasOutdatedCopy(fsys, r.Dir) { // that close has removed the tag too
 		return nil
 	}
 	mode := os.O_RDWR

@@ -158,7 +158,9 @@ type Findings struct {
 	// LostSegment is 0, or the base offset of a segment that must exist after the last one that does.
 	LostSegment int64
 	// Replaced has the base offsets of the segments whose file is another version than the recorded one.
-	Replaced     []int64
+	Replaced []int64
+	// Extra is Segments.Extra of the last survey.
+	Extra        []int64
 	ManifestLost bool
 }
 

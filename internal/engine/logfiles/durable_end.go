@@ -39,6 +39,9 @@ func (d *Dir) readDurableEnd() (int64, error) {
 	if note == nil || !d.recorded && !plain || note.Manifest != m.ID || uint32(note.Truncations) != uint32(m.Truncations) {
 		return 0, nil
 	}
+	if note.IsOutdatedCopy(d.FS, d.Path, d.State) {
+		return 0, nil
+	}
 	d.found.note, d.found.binds = note, !note.MayBeAhead(d.FS, d.Path)
 	if !d.found.binds {
 		return 0, nil

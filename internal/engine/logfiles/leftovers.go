@@ -21,16 +21,18 @@ type Segments struct {
 	Ends    map[int64]int64       // where some segments end, if the caller of Check has read them
 	Orphans []layout.File         // index files whose log file is missing for no known reason
 	Begun   []int64               // the base offsets that withoutBegun removed from Bases
+	Extra   []int64               // those of the segments that are not part of the log; see withoutExtra
 
 	stats map[int64]fileStat // of some log files, for the Check in Resurvey
 }
 
-// WithoutBegun is like Dir.withoutBegun, but reads the state itself. On an error it keeps all
-// segments.
-func (s Segments) WithoutBegun(fsys vfs.FS, path string) Segments {
+// OnlyOwn omits the segments that are extra, or that a failed roll has left. It reads the state itself, and keeps all
+// segments after an error. The argument `still` is Dir.Still.
+func (s Segments) OnlyOwn(fsys vfs.FS, path string, still bool) Segments {
 	d := New(fsys, path, true)
+	d.Still = still
 	if d.ReadState() == nil {
-		if left, err := d.withoutBegun(s); err == nil {
+		if left, err := d.withoutBegun(d.withoutExtra(s)); err == nil {
 			return left
 		}
 	}

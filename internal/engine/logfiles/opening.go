@@ -37,7 +37,8 @@ func (d *Dir) Resurvey(known ...int64) (found Segments, err error) {
 		found.stats = stats()
 	}
 	if err == nil {
-		found, err = d.withoutBegun(found)
+		found, err = d.withoutBegun(d.withoutExtra(found))
+		d.Findings.Extra = found.Extra
 	}
 	if err == nil {
 		err = d.Check(found)

@@ -43,7 +43,14 @@ var errNotHeld = errors.New("a writer replaced the segment, and the limit of ope
 // Pin lists the segments in the directory at path, and holds open the segments that have offsets in
 // [from, to). It uses at most half of the process's file descriptor limit. If a writer replaces a
 // segment that is not held open, opening that segment fails.
-func Pin(fsys vfs.FS, path string, from, to int64) (_ *Pinned, err error) {
+func Pin(fsys vfs.FS, path string, from, to int64) (*Pinned, error) {
+	return pinRange(fsys, path, from, to, false)
+}
+
+// PinStill is like Pin for a log that no writer can change. It holds no file open.
+func PinStill(fsys vfs.FS, path string) (*Pinned, error) { return pinRange(fsys, path, 0, 0, true) }
+
+func pinRange(fsys vfs.FS, path string, from, to int64, still bool) (_ *Pinned, err error) {
 	fsys, inJournal, err := WithJournal(fsys, path)
 	if err != nil {
 		return nil, err
@@ -62,7 +69,7 @@ func Pin(fsys vfs.FS, path string, from, to int64) (_ *Pinned, err error) {
 	p.dir.Retry(func() bool {
 		p.Found, err = p.dir.Find(p.Bases, true)
 		if err == nil {
-			p.Segments = p.WithoutBegun(fsys, path)
+			p.Segments = p.OnlyOwn(fsys, path, still)
 			err = p.hold(from, to)
 		}
 		return errors.Is(err, fs.ErrNotExist)

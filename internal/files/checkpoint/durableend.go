@@ -100,6 +100,22 @@ func (e *DurableEnd) MayBeAhead(fsys vfs.FS, dir string) bool {
 	return absent != nil || gone != nil || segment.ModTime().UnixNano() <= e.Time || !segment.ModTime().After(file.ModTime())
 }
 
+// IsOutdatedCopy reports whether the note was copied from another directory, whose log was closed afterwards. The close
+// has removed the note there, and has left the given state.
+func (e *DurableEnd) IsOutdatedCopy(fsys vfs.FS, dir string, state State) bool {
+	return state.Clean != nil && e.Directory != vfs.BirthID(fsys, dir)
+}
+
+// HasOutdatedCopy reports whether the log in dir has a note that IsOutdatedCopy.
+func HasOutdatedCopy(fsys vfs.FS, dir string) bool {
+	e, _ := ReadDurableEnd(fsys, dir) // a file that cannot be read shows nothing
+	if e == nil {
+		return false
+	}
+	state, err := (&StateFiles{FS: fsys, Dir: dir}).Read()
+	return err == nil && e.IsOutdatedCopy(fsys, dir, state)
+}
+
 // RemoveDurableEnd durably removes the file.
 func RemoveDurableEnd(fsys vfs.FS, dir string) error {
 	if err := vfs.RemoveIfExists(fsys, filepath.Join(dir, layout.DurableEndName)); err != nil {

@@ -98,6 +98,13 @@
 // file that differs only between its first and its last batch is not noticed, but no compaction gives such a
 // file other records.
 //
+// # Extra segments
+//
+// A segment is not part of the log if it begins inside a listed one that has its listed content, or in the gap that a
+// compaction has left after such a one. The same holds inside and after the segment with which the log was closed. A writer
+// refuses such a log, a reader leaves the segment out, and a repair sets it aside. The file extra.go of package logfiles
+// has the exceptions for a crash and for a broker.
+//
 // # Writing
 //
 //   - A change is appended and synced before any other file changes. So is "start", unless seglog.state

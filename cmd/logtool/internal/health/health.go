@@ -56,7 +56,7 @@ func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding 
 	case file.Kind == layout.Log && layout.IsRaftLog(f.Partition):
 		f.Lost, f.Fix = true, ReplaceRaftNode
 	default:
-		f.Lost = file.Kind == layout.Log || p.Kind == "missing_start" || p.Kind == "manifest_bad" || p.Kind == "store_conflict"
+		f.Lost = file.Kind == layout.Log && p.Kind != "segment_extra" || p.Kind == "missing_start" || p.Kind == "manifest_bad" || p.Kind == "store_conflict"
 		f.Stops = file.Kind == layout.LeaderEpochCheckpoint && !parsesAsEpochs(filepath.Join(path, p.File))
 		f.Fix = "logtool repair " + typed.ShellWord(path) + " --yes"
 	}
