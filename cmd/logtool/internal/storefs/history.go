@@ -74,9 +74,13 @@ func (v *View) loadLog(point *backup.Point, name string) *Partition {
 			BaseOffset: file.Base, NextOffset: p.End, LastOffset: p.End - 1, Size: stored.Size, MaxTimestamp: record.NoTimestamp, Active: true, Offloaded: true,
 		})
 	}
-	p.files[layout.ManifestName] = nodeOf(f.Log.ForCopy().Encode())
+	// With a topic id, a copy from the store can continue from any log of that topic, also one that copy has made.
+	var truncations int64
+	if p.files[layout.PartitionMetadataName] == nil {
+		p.files[layout.ManifestName], truncations = nodeOf(f.Log.ForCopy().Encode()), f.Log.Truncations
+	}
 	v.complete(p, point.RemoteList(name), checkpoint.State{
-		Truncations: f.Log.Truncations,
+		Truncations: truncations,
 		Producers:   f.Log.Producers, FirstDirty: f.Log.FirstDirty, KnownGaps: f.Log.KnownGaps, Joined: f.Log.Joined, Packed: f.Log.Packed,
 		Erasures: f.Log.Erasures, Expired: f.Log.Expired, ExpiredByCut: f.Log.ExpiredByCut, TimedAbove: f.Log.TimedAbove,
 		LostFrom: f.Log.Lost.From, LostTo: f.Log.Lost.To, DurableEnd: f.Log.Lost.End,
