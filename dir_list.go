@@ -35,7 +35,7 @@ const (
 	// PartitionStray is a partition that a broker marked as stray, because it belongs to no known
 	// topic.
 	PartitionStray
-	// PartitionUnknown is a directory whose name is not a valid partition name.
+	// PartitionUnknown is a directory whose name is not a valid partition name, or that has only files of other kinds.
 	PartitionUnknown
 )
 
