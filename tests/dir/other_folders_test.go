@@ -3,6 +3,7 @@ package dir_test
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -52,4 +53,26 @@ func TestARecordedPartitionWithOnlyOtherFilesStaysAPartition(t *testing.T) {
 		d = testkit.OpenDir(t, root, testkit.Manual)
 		require.Empty(t, d.Leftovers())
 	}
+}
+
+func TestADeletedPartitionLeavesTheTargetOfItsLink(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("a link needs a privilege")
+	}
+	root, target := t.TempDir(), filepath.Join(t.TempDir(), "q-0")
+	opts := testkit.Manual
+	opts.Log.FileDeleteDelay = -1
+	d := testkit.OpenDir(t, root, opts)
+	testkit.Plain(t, testkit.Create(t, d, "q", 0), 3)
+	require.NoError(t, d.Close())
+	require.NoError(t, os.Rename(filepath.Join(root, "q-0"), target))
+	require.NoError(t, os.Symlink(target, filepath.Join(root, "q-0")))
+
+	d = testkit.OpenDir(t, root, opts)
+	require.NoError(t, d.DeletePartition("q", 0))
+	require.NoError(t, d.Maintain(t.Context()))
+	left, err := filepath.Glob(filepath.Join(root, "q-0*"))
+	require.NoError(t, err)
+	require.Empty(t, left)
+	require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, target, seglog.Options{ReadOnly: true}), 0), 3)
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -140,7 +141,11 @@ func removeFile(fsys vfs.FS, path string) (size int64, err error) {
 // removeDir removes an empty directory. If the directory is not empty, removeDir queues its entries
 // and then queues the directory again.
 func (q *Removals) removeDir(r removal) error {
-	entries, err := q.FS.ReadDir(r.path)
+	var entries []fs.DirEntry
+	var err error
+	if !logfiles.Linked(q.FS, r.path) { // the target of a link stays
+		entries, err = q.FS.ReadDir(r.path)
+	}
 	if err == nil && len(entries) == 0 {
 		if err = q.FS.Remove(r.path); err == nil {
 			if !q.dirIsDueBeside(r.path) {
@@ -188,12 +193,20 @@ func (q *Removals) RemoveAllNow() (some bool) {
 			continue
 		}
 		if r.dir {
-			some = vfs.RemoveTree(q.FS, r.path) == nil || some
+			some = q.removeTree(r.path) == nil || some
 		} else {
 			some = q.FS.Remove(r.path) == nil || some
 		}
 	}
 	return some
+}
+
+// removeTree removes a directory and what is in it, or only a link to one.
+func (q *Removals) removeTree(path string) error {
+	if logfiles.Linked(q.FS, path) {
+		return q.FS.Remove(path)
+	}
+	return vfs.RemoveTree(q.FS, path)
 }
 
 // RemoveDirsNow is like RemoveAllNow, but removes only the directories, and returns the errors.
@@ -205,7 +218,7 @@ func (q *Removals) RemoveDirsNow() (err error) {
 		if !r.dir {
 			continue
 		}
-		if failed := vfs.RemoveTree(q.FS, r.path); !errors.Is(failed, fs.ErrNotExist) {
+		if failed := q.removeTree(r.path); !errors.Is(failed, fs.ErrNotExist) {
 			err = errors.Join(err, failed, q.FS.SyncDir(filepath.Dir(r.path)))
 		}
 	}
