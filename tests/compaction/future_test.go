@@ -68,9 +68,10 @@ func TestATimestampThatBlocksCompactionIsReported(t *testing.T) {
 func TestAFirstRecordFromTheFuturePostponesNoCompaction(t *testing.T) {
 	const limit = 10 * time.Minute
 	for name, c := range map[string]struct {
-		opts            seglog.Options
-		sealed, restart bool
+		opts                  seglog.Options
+		sealed, restart, soon bool
 	}{
+		"the maximum lag, and less than an hour ahead": {opts: seglog.Options{MaxCompactionLag: limit, MinCleanableDirtyRatio: 1}, soon: true},
 		"the maximum lag":             {opts: seglog.Options{MaxCompactionLag: limit, MinCleanableDirtyRatio: 1}},
 		"the maximum lag, sealed":     {opts: seglog.Options{MaxCompactionLag: limit, MinCleanableDirtyRatio: 1}, sealed: true},
 		"the maximum lag, restarting": {opts: seglog.Options{MaxCompactionLag: limit, MinCleanableDirtyRatio: 1}, restart: true},
@@ -84,6 +85,9 @@ func TestAFirstRecordFromTheFuturePostponesNoCompaction(t *testing.T) {
 				l := testkit.Create(t, d, "users", 0)
 				early := testkit.KV("b", "1")
 				early.Timestamp = time.Now().AddDate(1, 0, 0).UnixMilli()
+				if c.soon {
+					early.Timestamp = time.Now().Add(50 * time.Minute).UnixMilli()
+				}
 				testkit.AppendEach(t, l, early, testkit.KV("a", "1"), testkit.KV("a", "2"))
 				if c.sealed {
 					testkit.Roll(t, l)

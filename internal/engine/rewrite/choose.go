@@ -113,7 +113,7 @@ func (w *Rewriter) extentOf(s *segment.Segment, policy compaction.Policy, now ti
 	}
 	defer s.Release()
 	e, err = withTimes(e, s)
-	if policy.MaxLag > 0 && isFuture(e.First, now) {
+	if policy.MaxLag > 0 && e.First > now.UnixMilli() {
 		e.First = w.begunAt(s, now, policy.MaxLag).UnixMilli()
 	}
 	return e, err

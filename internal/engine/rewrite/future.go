@@ -15,10 +15,6 @@ import (
 // futureSlack is how far ahead a timestamp may be without a report. Kafka's default lets a producer's clock be so fast.
 const futureSlack = time.Hour
 
-func isFuture(timestamp int64, now time.Time) bool {
-	return timestamp > now.Add(futureSlack).UnixMilli()
-}
-
 // begunAt takes the place of a first timestamp that is in the future. A segment that had records before the open is of
 // unknown age, and counts as older than the lag, because frequent restarts would otherwise postpone its compaction.
 func (w *Rewriter) begunAt(s *segment.Segment, now time.Time, lag time.Duration) time.Time {
@@ -64,7 +60,7 @@ func (w *Rewriter) futureRecordAt(base int64, now time.Time) (newest segment.Tim
 	}
 	defer s.Release()
 	newest, err := lookup.Newest(s)
-	return newest, err == nil && isFuture(newest.Timestamp, now)
+	return newest, err == nil && newest.Timestamp > now.Add(futureSlack).UnixMilli()
 }
 
 func (w *Rewriter) isStalled() bool {

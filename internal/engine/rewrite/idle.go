@@ -48,7 +48,7 @@ func (w *Rewriter) isOld(offset, timestamp int64, now time.Time) bool {
 	age := w.log.Settings().SegmentAge
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return (now.Sub(time.UnixMilli(timestamp)) > age || isFuture(timestamp, now)) && (offset < w.idle.openedEnd || now.Sub(w.idle.since) > age)
+	return (now.Sub(time.UnixMilli(timestamp)) > age || timestamp > now.UnixMilli()) && (offset < w.idle.openedEnd || now.Sub(w.idle.since) > age)
 }
 
 // waitsForOld reports whether the active segment is older than segment.ms, and sealing it would make the log due.
