@@ -172,5 +172,10 @@ func TestTheFormatOfARevision(t *testing.T) {
 	require.NoError(t, err)
 	markAppended(t, l)
 	reader := testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
-	require.Regexp(t, `^[1-9]\d* 0 0 2937759542 3 2937759542 0 1 1 1 0 0 [1-9]\d*$`, reader.Revision(1))
+	require.Regexp(t, `^r1[\w-]+$`, reader.Revision(1))
+	for sum, want := range map[int64]seglog.Advice{2937759542: seglog.GoOn, 2937759543: seglog.ReadAgain} { // as 0.10.1 wrote it
+		check, err := reader.CheckPosition(1, fmt.Sprintf("0 0 0 %[1]d 3 %[1]d 0 1 1 1 0 0 0", sum))
+		require.NoError(t, err)
+		require.Equal(t, want, check.Advice)
+	}
 }
