@@ -27,9 +27,9 @@ var (
 	lostOffloaded = condition.Condition{Cause: condition.RemoteStore, Subject: "lost offloaded segments", Level: slog.LevelError}
 )
 
-// errUnreadable means that a store has entries or snapshots, and none of them can be read. Such a store has probably lost
+// ErrUnreadableStore means that a store has entries or snapshots, and none of them can be read. Such a store has probably lost
 // nothing, so no writer may replace its history. It matches ErrInvalid.
-var errUnreadable = fmt.Errorf("%w: none of the store's entries can be read; if a wrapper of the store encrypts or encodes its objects, "+
+var ErrUnreadableStore = fmt.Errorf("%w: none of the store's entries can be read; if a wrapper of the store encrypts or encodes its objects, "+
 	"use that wrapper with the same key; otherwise ship to an empty store", ErrInvalid)
 
 // withAdvice returns err with advice on how to recover, if `cause` reports a missing entry that is newer than
@@ -83,7 +83,7 @@ func (h history) salvage(ctx context.Context) (*State, error) {
 		}
 	}
 	if s.History == "" && len(numbers)+len(h.snapshots) > 0 {
-		return nil, errUnreadable
+		return nil, ErrUnreadableStore
 	}
 	if s.Seq < last {
 		s.Seq, s.Closed = last, false

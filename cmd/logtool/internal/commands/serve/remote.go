@@ -194,7 +194,7 @@ func (s *serve) explainRefusal(err error, dir string) error {
 		return app.Hint(app.Damagef("%w", err), "the same command with an empty store as --remote, and without --restore")
 	case errors.As(err, &damage):
 		return app.Hint(app.Damagef("%w", err), "logtool verify "+typed.ShellWord(s.remote.store.String()))
-	case errors.Is(err, seglog.ErrOption), errors.As(err, new(*backup.BehindError)):
+	case errors.Is(err, seglog.ErrOption), errors.Is(err, backup.ErrUnreadableStore), errors.As(err, new(*backup.BehindError)):
 		return app.UsageErrorf("%w", err)
 	case !errors.Is(err, seglog.ErrTakenOver) && !errors.Is(err, seglog.ErrInvalidBackup):
 		return err
