@@ -142,7 +142,7 @@ func TestInABrokersDirectoryTheTopicIDAndTheEpochConfirmAPosition(t *testing.T) 
 }
 
 func TestManyRunsOfAProgramRaiseNoAlarmAndHideNoOlderCopy(t *testing.T) {
-	for runs, olderCopy := range map[int]bool{100: true, 520: false} { // the second is more than the manifest lists
+	for runs, olderCopy := range map[int]bool{100: true, 260: false} { // the second is more than the manifest lists
 		c := newChanging(t)
 		c.put("ann")
 		require.NoError(t, c.log.Close())

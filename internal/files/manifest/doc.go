@@ -35,7 +35,7 @@
 //	                                at 1, so an empty index has "0 1", and "0 0" is no checksum.
 //	segment OFFSET -1 0 ID          Since 0.10.0: a writer with a random id begins at the offset, because
 //	                                an open of the log has appended there or, since 0.11.0, a truncation
-//	                                ends there. The last 512 are kept. Earlier releases ignore it.
+//	                                ends there. The last 256 are kept. Earlier releases ignore it.
 //	unlist OFFSET                   Forgets the segments that reach beyond the offset.
 //	swap BASE END NEXT SIZE ...     A segment that is about to replace others, with the numbers of
 //	                                "segment". If no "swapped" follows, the next open compares the file
@@ -121,7 +121,7 @@
 //     refuses even that write, retention creates the file seglog.removing, if need be by renaming an index, and
 //     removes the segments. While that file exists, absent first segments count as removed. It is deleted once
 //     the manifest has the new start.
-//   - The file is replaced when it has more than 256 outdated edits plus one for every two current ones, when
+//   - The file is replaced when it has more than 192 outdated edits plus one for every two current ones, when
 //     it has a second hard link, and after an I/O error.
 //
 // # The lineage

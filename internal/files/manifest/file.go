@@ -24,7 +24,7 @@ const (
 	// full disk. The file grows in steps of `block`.
 	reserve, block = 1024, 4096
 	// slack is how many outdated edits the file may have, beyond one for every two current ones.
-	slack    = 256
+	slack    = 192
 	maxBytes = 1 << 30
 	sumBytes = len(" 00000000\n")
 )
@@ -204,7 +204,7 @@ func (f *File) Flush() error {
 	}
 	m := f.Manifest()
 	err := errReplace
-	if long := f.edits > (len(m.Segments)+len(m.Times)+len(m.Writers)+len(m.AbortedSums)+max(len(m.Changes), len(m.Cuts)))*3/2+slack; !long && (f.used > 0 || !f.owed) {
+	if long := f.edits > (len(m.Segments)+len(m.Times)+len(m.AbortedSums)+max(len(m.Changes), len(m.Cuts)))*3/2+len(m.Writers)+slack; !long && (f.used > 0 || !f.owed) {
 		err = f.extend()
 	}
 	if err == errReplace {

@@ -14,7 +14,7 @@ import (
 type Writer struct{ Offset, ID int64 }
 
 // maxWriters limits the list. The writers of older offsets are unknown.
-const maxWriters = 512
+const maxWriters = 256
 
 // beginsWriter takes the place of the end offset in the edit of BeginWriter.
 const beginsWriter = -1
