@@ -141,6 +141,7 @@ type Condition struct {
 	onEnd, onKey bool
 	key          string
 	offset       int64
+	since        *since // nil unless it is from UnchangedSince
 }
 
 // EndsAt returns a condition that holds if the log end equals offset, so that the first new record
@@ -188,6 +189,8 @@ type keyLookup struct {
 	unstable                    bool // the record's transaction may still be aborted
 	generation, changes, aborts int64
 	watch                       *keyindex.Watch
+	watches                     []*keyindex.Watch // for UnchangedSince; `changes` is the sum of theirs
+	erasures                    int64
 }
 
 // lookUpKey finds the last record of a key without holding the append lock. The result has a watch,
@@ -247,6 +250,9 @@ func (l *Log) lastUnstableOfKey(ctx context.Context, key []byte, stable, end int
 func (l *Log) checkConditionLocked(c *Condition, k *keyLookup) error {
 	if end := l.writes.End(); c.onEnd && end != c.offset {
 		return &ConflictError{Expected: c.offset, Actual: end}
+	}
+	if c.since != nil {
+		return l.checkSinceLocked(k)
 	}
 	if !c.onKey {
 		return nil

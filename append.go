@@ -149,15 +149,18 @@ func (l *Log) admitAndWrite(ctx context.Context, wait bool, b record.Batch, olde
 	t := l.newTicket()
 	err := l.retryWrite(ctx, wait, func() (size int, err error) {
 		var key keyLookup
-		if opts != nil && opts.If.onKey {
-			if key, err = l.lookUpKey(ctx, opts.If.key); err != nil {
-				return 0, err
-			}
+		switch {
+		case opts == nil:
+		case opts.If.onKey:
+			key, err = l.lookUpKey(ctx, opts.If.key)
+		case opts.If.since != nil:
+			key, err = l.lookUpSince(ctx, &opts.If)
+		}
+		if err != nil {
+			return 0, err
 		}
 		l.append.Lock()
-		if key.watch != nil {
-			l.admission.watches.Remove(key.watch) // no other append can happen before the check
-		}
+		l.unwatchLocked(&key) // no other append can happen before the check
 		t.AppendResult, err = l.admitAndWriteLocked(b, oldest, opts, &key)
 		l.append.Unlock()
 		return b.Size(), err
@@ -420,8 +423,8 @@ type AppendOptions struct {
 	// CoordinatorEpoch applies to transaction markers. The log refuses a marker if this epoch is
 	// older than the last coordinator epoch recorded for the producer.
 	CoordinatorEpoch int32
-	// If makes the append conditional; see EndsAt and KeyAt. When the condition does not hold, the
-	// error is a *ConflictError. AppendReplicated and transaction markers do not accept a condition.
+	// If makes the append conditional; see EndsAt, KeyAt and UnchangedSince. When the condition does not hold, the
+	// error matches ErrConflict. AppendReplicated and transaction markers do not accept a condition.
 	If Condition
 	// MaxProducers, if above 0, limits the number of producers that the log tracks. At the limit the
 	// log first forgets producers that have been idle for 15 minutes. If it is still at the limit, it

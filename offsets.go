@@ -69,6 +69,9 @@ func (l *Log) publish(change func(*view)) {
 		next, st := *old, l.files.LastState()
 		next.Expired, next.Harmless, next.Missed = st.Expired, revisions.Harmless(st), revisions.Missed(st)
 		if change(&next); l.view.CompareAndSwap(old, &next) {
+			if next.Start > old.Start {
+				l.arrivals.Ring()
+			}
 			return
 		}
 	}
@@ -109,6 +112,9 @@ func (l *Log) HighWatermark() int64 {
 	}
 	return min(l.watermark.Load(), l.writes.End())
 }
+
+// Replicated returns Options.Replicated.
+func (l logHooks) Replicated() bool { return l.opts.Replicated }
 
 // truncatedSince returns the lowest offset that was truncated after the given generation.
 func (l *Log) truncatedSince(generation int64) int64 { return l.view.Load().TruncatedSince(generation) }

@@ -279,7 +279,7 @@ func (l *Log) stableAsIs() (int64, error) {
 	return l.lastStable(), nil
 }
 
-// Notify sends to ch whenever the log may have more to read, was truncated, has had an erasure or was closed, until
+// Notify sends to ch whenever the log may have more to read, has a new start, was truncated, has had an erasure or was closed, until
 // StopNotify is called. The send never blocks, so give ch a buffer of size 1. One goroutine can wait
 // for many logs by passing the same channel to each.
 func (l *Log) Notify(ch chan<- struct{}) { l.arrivals.Watch(ch, true) }
