@@ -72,16 +72,41 @@ func (f *follower) require(t *testing.T, want map[string]string, history []strin
 	})
 }
 
-// scan builds the state from the whole log, without a position.
+// scan asks the log for the latest record of each key.
 func scan(t *testing.T, l *seglog.Log) map[string]string {
 	all := map[string]string{}
-	for r, err := range l.Records(t.Context(), seglog.FromStart, &seglog.IterOptions{Isolation: seglog.ReadCommitted}) {
+	for n := range keys {
+		r, found, err := l.LatestByKey(t.Context(), fmt.Append(nil, n))
 		require.NoError(t, err)
-		if all[string(r.Key)] = string(r.Value); r.Value == nil {
-			delete(all, string(r.Key))
+		if found && r.Value != nil {
+			all[string(r.Key)] = string(r.Value)
 		}
 	}
 	return all
+}
+
+const keys = 8
+
+// writeInTransaction appends a value or a tombstone to the transaction of a producer.
+func writeInTransaction(t *testing.T, l *seglog.Log, id int64, r seglog.Record) {
+	producer := &seglog.Producer{ID: id, Transactional: true}
+	known, err := l.Producers()
+	require.NoError(t, err)
+	for _, p := range known {
+		if p.ID == id {
+			producer.Sequence = p.LastSequence + 1
+		}
+	}
+	_, err = l.Append([]seglog.Record{r}, &seglog.AppendOptions{Producer: producer})
+	require.NoError(t, err)
+}
+
+func endTransactions(t *testing.T, l *seglog.Log, most int, result seglog.TransactionResult, random *rand.Rand) {
+	open, err := l.Transactions()
+	require.NoError(t, err)
+	for _, i := range random.Perm(len(open))[:min(most, len(open))] {
+		(&testkit.Producer{T: t, Log: l, ID: open[i].ProducerID, Txn: true}).End(result)
+	}
 }
 
 func TestTablesEqualAScanWhateverHappensToTheLog(t *testing.T) {
@@ -107,39 +132,51 @@ func runHistory(t *testing.T, random *rand.Rand) {
 			testkit.CopyDir(t, with, dir)
 		}
 		l = testkit.OpenLog(t, dir, testkit.Compacted)
+		endTransactions(t, l, 3, seglog.Abort, random)
 	}
 	var history []string
 	older := ""
-	for step := range 80 {
-		key, f := fmt.Sprint(random.IntN(8)), followers[random.IntN(2)]
+	for step := range 120 {
+		key, f := fmt.Sprint(random.IntN(keys)), followers[random.IntN(2)]
 		action := []string{
 			"put", "put", "put", "put", "put", "delete", "delete", "abort", "expire", "compact", "truncate", "erase",
 			"copy", "put back", "close", "close", "compare", "compare", "compare", "re-create",
-		}[random.IntN(20)]
+			"join", "join", "join", "delete in a transaction", "commit", "commit", "retention", "increase",
+		}[random.IntN(28)]
 		history = append(history, action+" "+key)
 		switch action {
 		case "put":
 			testkit.Put(t, l, key, fmt.Sprint(step))
 		case "delete":
 			testkit.AppendEach(t, l, seglog.Record{Key: []byte(key)})
+		case "join":
+			writeInTransaction(t, l, random.Int64N(3), testkit.KV(key, fmt.Sprint(step)))
+		case "delete in a transaction":
+			writeInTransaction(t, l, random.Int64N(3), seglog.Record{Key: []byte(key)})
+		case "commit":
+			endTransactions(t, l, 1, seglog.Commit, random)
 		case "abort":
-			inTransaction(t, l, int64(step), key, "aborted")
-			(&testkit.Producer{T: t, Log: l, ID: int64(step), Txn: true}).End(seglog.Abort)
+			endTransactions(t, l, 1, seglog.Abort, random)
+		case "retention":
+			stable, err := l.LastStableOffset()
+			require.NoError(t, err)
+			testkit.DeleteBefore(t, l, min(stable, l.Offsets().Start+random.Int64N(4)))
+		case "increase":
+			endTransactions(t, l, 3, seglog.Commit, random)
+			was := scan(t, l)[key]
+			followers[0].open(t, l)
+			now, err := followers[0].table.Update(t.Context(), key, func(v string, _ bool) (string, error) { return v + "+", nil })
+			require.NoError(t, err)
+			require.Equal(t, was+"+", now, "after %q", history)
 		case "expire":
 			testkit.Compact(t, l, &seglog.CompactOptions{Active: true, DeleteRetention: -1})
 		case "compact":
 			testkit.Compact(t, l, &seglog.CompactOptions{Active: true})
 		case "truncate":
-			// Not into the compacted part, where a scan would lack the values that the removed records had replaced.
-			dirty, err := l.Dirtiness()
-			require.NoError(t, err)
-			require.NoError(t, l.TruncateTo(max(dirty.FirstDirty, l.Offsets().End-random.Int64N(4))))
-			open, err := l.Transactions()
-			require.NoError(t, err)
-			for _, txn := range open {
-				(&testkit.Producer{T: t, Log: l, ID: txn.ProducerID, Txn: true}).End(seglog.Abort)
-			}
+			require.NoError(t, l.TruncateTo(max(l.Offsets().Start, l.Offsets().End-random.Int64N(4))))
+			endTransactions(t, l, 3, seglog.Abort, random)
 		case "erase":
+			endTransactions(t, l, 3, seglog.Commit, random)
 			_, err := l.Erase(t.Context(), &seglog.EraseOptions{Keys: [][]byte{[]byte(key)}})
 			require.NoError(t, err)
 		case "copy":

@@ -1,14 +1,20 @@
 // Package table keeps the latest value of each key of a log in memory, and follows the log.
 //
-//	users, err := table.Open(ctx, log, table.JSON[User](), nil)
-//	_, err = users.Put(ctx, "ann", User{Plan: "free"})
-//	ann, found, err := users.Get("ann")
+//		users, err := table.Open(ctx, log, table.JSON[User](), nil)
+//		_, err = users.Put(ctx, "ann", User{Plan: "free"})
+//		ann, found, err := users.Get("ann")
 //
-// A table sees only committed records, whoever has written them. A record with a nil value deletes its key. Give the
-// log the cleanup policy "compact": otherwise it grows for ever, or retention removes keys that a later table lacks.
+//	  - Read: [Table.Get], [Table.Lookup], [Table.Scan], [Table.List], [Table.Watch].
+//	  - Write: [Table.Put] and [Table.Delete]. With [TTL], a key expires.
+//	  - Write on a condition: [Table.Create], [Table.PutIf], [Table.DeleteIf], [Table.Update], and [Table.Change] for
+//	    several keys.
+//
+// A table has the last committed record of each key, whichever program has written it. A record with a nil value
+// deletes its key, and so does the retention that deletes its last record. A table never shows a part of a batch or of
+// a transaction. Give the log the cleanup policy "compact", or it grows for ever.
 //
 // A table checks its position with [seglog.Log.CheckPosition]. After a truncation, a restore, an erasure or a missed
-// tombstone it discards its contents and its snapshot, and reads the log again. Calls wait until that is done.
+// tombstone it discards its contents and its snapshot, and reads the log again. Only then does a read wait.
 package table
 
 import (
@@ -17,14 +23,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
-	"strings"
-	"sync"
 	"time"
 
-	"github.com/huandu/skiplist"
-
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/latest"
 )
 
 // Codec converts between values and the bytes of records. Decode may keep its argument, but must not change it.
@@ -52,112 +56,89 @@ type Options struct {
 	Snapshot string
 	// FS has that file. The default is seglog.OSFS().
 	FS seglog.FS
-	// Interval is how often an idle table looks for an erasure, and refreshes a read-only log. The default is 100 ms.
+	// Interval is how often the table refreshes a read-only log, and tries again after an error. The default is 100 ms.
 	Interval time.Duration
-	// Logger is told why the table reads the log again. By default nothing is logged.
+	// Passive makes the table append no tombstones for the keys that have expired; it still hides them. Set it if the log
+	// is a copy of another. It is implied for a read-only log, for one with seglog.Options.Replicated, and for a codec
+	// without Encode. See Table.Expire.
+	Passive bool
+	// Logger is told why the table reads the log again, and why it cannot delete expired keys. By default nothing is logged.
 	Logger *slog.Logger
 }
 
 // ErrClosed means that the table was closed.
-var ErrClosed = errors.New("table is closed")
+var ErrClosed = latest.ErrClosed
 
-// DecodeError describes a record that cannot be decoded. If it has a key, only the calls that need that key fail, until
-// the key is put or deleted. Without a key it stops the table, until seglog.Log.Erase removes it.
-type DecodeError struct {
-	Offset int64
-	Key    string
-	Err    error
-}
+// ErrReloaded ends a Scan if the table has discarded its contents meanwhile, as after an erasure. Scan again.
+var ErrReloaded = errors.New("the table has read its log again")
 
-func (e *DecodeError) Error() string {
-	return fmt.Sprintf("decode the record at offset %d: %v", e.Offset, e.Err)
-}
-
-// Unwrap returns the error of the codec.
-func (e *DecodeError) Unwrap() error { return e.Err }
+// DecodeError describes a record whose value or time of expiry cannot be decoded. If it has a key, only the calls that
+// need that key fail, until the key is put or deleted. Without a key it stops the table, until seglog.Log.Erase removes it.
+//
+//	type DecodeError struct {
+//		Offset int64
+//		Key    string
+//		Err    error
+//	}
+type DecodeError = latest.DecodeError
 
 // Entry is a key with its latest value. Callers share the value, so do not change what it points to.
 type Entry[V any] struct {
 	Key   string
 	Value V
-	// Offset is that of the record with the value.
+	// Offset is that of the record with the value. It is the key's version for PutIf and DeleteIf.
 	Offset int64
+	// Expires is when the key expires, or zero.
+	Expires time.Time
 	// Deleted is set only by Watch. Value and Offset are then zero.
 	Deleted bool
 }
 
+func entryOf[V any](r *latest.Row[V]) (Entry[V], error) {
+	if err := r.Err(); err != nil {
+		return Entry[V]{Key: r.Key, Offset: r.Offset}, err
+	}
+	e := Entry[V]{Key: r.Key, Value: r.Value, Offset: r.Offset}
+	if r.Due != 0 {
+		e.Expires = time.UnixMilli(r.Due)
+	}
+	return e, nil
+}
+
+// isLive reports whether a key has a row that has not expired.
+func isLive[V any](r *latest.Row[V]) bool { return r != nil && (r.Due == 0 || !r.IsDue()) }
+
 // Table is the latest value of each key of a log. All methods may be called from any goroutine.
 type Table[V any] struct {
-	log      *seglog.Log
+	view     *latest.View[V]
 	codec    Codec[V]
-	opts     Options
-	readOnly bool
-	wake     chan struct{} // starts a round of follow.go
-	stop     context.CancelFunc
-	stopped  chan struct{}
-	saving   sync.Mutex // is held while the snapshot changes, and is taken before mu
-
-	mu sync.RWMutex
-	// Unless the table is complete, only the goroutine that follows the log uses its contents, without the lock.
-	complete bool
-	rows     map[string]row[V]
-	order    *skiplist.SkipList // of the keys; nil until the first List
-	position int64
-	revision string
-
-	begun, ended int64 // count the rounds
-	reached      int64 // the last stable offset at the start of the last round
-	err          error // of the last round
-	progress     chan struct{}
-	watchers     map[*watcher]bool
-}
-
-type row[V any] struct {
-	value  V
-	offset int64
-	more   *more // nil unless there is a snapshot or an error
-}
-
-type more struct {
-	encoded []byte
-	err     error
-}
-
-func (r *row[V]) entry(key string) (Entry[V], error) {
-	if r.more != nil && r.more.err != nil {
-		return Entry[V]{Key: key, Offset: r.offset}, &DecodeError{r.offset, key, r.more.err}
-	}
-	return Entry[V]{Key: key, Value: r.value, Offset: r.offset}, nil
+	saves    bool
+	watching watching[V]
 }
 
 // Open reads the log, or the snapshot and the records after it, and returns when the table has caught up. The log may
 // be read-only. Close the table before the log.
-func Open[V any](ctx context.Context, log *seglog.Log, codec Codec[V], opts *Options) (*Table[V], error) {
-	t := &Table[V]{
-		log: log, codec: codec, opts: *cmp.Or(opts, &Options{}), wake: make(chan struct{}, 1), stopped: make(chan struct{}),
-		rows: map[string]row[V]{}, position: seglog.FromStart, progress: make(chan struct{}), watchers: map[*watcher]bool{},
-	}
+func Open[V any](ctx context.Context, log *seglog.Log, codec Codec[V], opts *Options) (_ *Table[V], err error) {
+	opts = cmp.Or(opts, &Options{})
 	switch {
 	case log == nil:
 		return nil, &seglog.OptionError{Field: "log", Value: "nil", Want: "an open log"}
 	case codec.Decode == nil:
 		return nil, &seglog.OptionError{Field: "Codec.Decode", Value: "nil", Want: "a function"}
-	case t.opts.Interval < 0:
-		return nil, &seglog.OptionError{Field: "Interval", Value: t.opts.Interval.String(), Want: "0 or above"}
+	case opts.Interval < 0:
+		return nil, &seglog.OptionError{Field: "Interval", Value: opts.Interval.String(), Want: "0 or above"}
 	}
-	t.opts.FS = cmp.Or(t.opts.FS, seglog.OSFS())
-	t.opts.Interval = cmp.Or(t.opts.Interval, 100*time.Millisecond)
-	t.opts.Logger = cmp.Or(t.opts.Logger, slog.New(slog.DiscardHandler)).With("log", log.Dir())
-	t.readOnly = !errors.Is(log.Refresh(), seglog.ErrOption)
-	if err := t.load(ctx); err != nil {
-		return nil, fmt.Errorf("open table: %w", err)
+	t := &Table[V]{codec: codec, saves: opts.Snapshot != ""}
+	o := latest.Options[V]{
+		Decode: codec.Decode, Hashed: true, Snapshot: opts.Snapshot, FS: cmp.Or(opts.FS, seglog.OSFS()),
+		Interval: cmp.Or(opts.Interval, 100*time.Millisecond), OnChange: t.watching.note,
+		Logger: cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)).With("log", log.Dir()),
 	}
-	var life context.Context
-	life, t.stop = context.WithCancel(context.WithoutCancel(ctx))
-	go t.follow(life)
-	if err := t.CatchUp(ctx); err != nil {
-		t.stop()
-		<-t.stopped
+	if !opts.Passive && codec.Encode != nil && !log.Hooks().Replicated() {
+		o.OnDue, o.MaxDue = expire[V], expiredAtOnce
+	}
+	t.view, err = latest.Open(ctx, log, o)
+	if err != nil {
 		return nil, fmt.Errorf("open table: %w", err)
 	}
 	return t, nil
@@ -165,148 +146,118 @@ func Open[V any](ctx context.Context, log *seglog.Log, codec Codec[V], opts *Opt
 
 // Close saves the snapshot, if there is one, and ends the table. It does not close the log. A second call does nothing.
 func (t *Table[V]) Close() error {
-	t.stop()
-	<-t.stopped
-	err := t.save()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.complete, t.rows, t.order = false, nil, nil
-	return err
+	defer t.watching.end()
+	return t.view.Close()
 }
 
-// Get returns the value of a key. Like List, it returns an error while the table cannot follow the log.
+// Save writes the snapshot, and replaces the earlier one atomically. The table continues meanwhile.
+func (t *Table[V]) Save() error {
+	if !t.saves {
+		return &seglog.OptionError{Field: "Snapshot", Value: "empty", Want: "the path of a file"}
+	}
+	return t.view.Save()
+}
+
+// Get returns the value of a key. Like all reads, it returns an error while the table cannot follow the log.
 func (t *Table[V]) Get(key string) (value V, found bool, err error) {
-	if err := t.readLock(context.Background(), nil); err != nil {
+	r, err := t.view.Get(context.Background(), key)
+	if !isLive(r) {
 		return value, false, err
 	}
-	r, found := t.rows[key]
-	t.mu.RUnlock()
-	e, err := r.entry(key)
-	return e.Value, found && err == nil, err
+	if err := r.Err(); err != nil {
+		return value, false, err
+	}
+	return r.Value, true, nil
 }
 
-// List returns the entries whose keys begin with prefix, in the order of their bytes. The first call sorts all keys.
-func (t *Table[V]) List(prefix string) (entries []Entry[V], err error) {
-	for {
-		if err := t.readLock(context.Background(), nil); err != nil {
-			return nil, err
-		}
-		if t.order != nil {
-			break
-		}
-		t.mu.RUnlock()
-		t.sortKeys()
+// Lookup is like Get, but returns the whole entry. If the table is reading its log again, ctx ends the wait.
+func (t *Table[V]) Lookup(ctx context.Context, key string) (_ Entry[V], found bool, _ error) {
+	r, err := t.view.Get(ctx, key)
+	if !isLive(r) {
+		return Entry[V]{}, false, err
 	}
-	defer t.mu.RUnlock()
-	for at := t.order.Find(prefix); at != nil; at = at.Next() {
-		key, _ := at.Key().(string)
-		if !strings.HasPrefix(key, prefix) {
-			break
+	e, err := entryOf(r)
+	return e, err == nil, err
+}
+
+// Range selects keys, which are compared by their bytes. The zero value selects all, in ascending order.
+type Range struct {
+	// Prefix, From and To each limit the keys, unless they are empty. The range includes From, and excludes To.
+	Prefix, From, To string
+	// Reverse begins with the highest key of the range.
+	Reverse bool
+}
+
+// bounds returns the range without its prefix. An empty `to` means no limit.
+func (r Range) bounds() (from, to string) {
+	from, to = max(r.From, r.Prefix), r.To
+	for i := len(r.Prefix) - 1; i >= 0; i-- {
+		if last := r.Prefix[i]; last < 0xff {
+			after := r.Prefix[:i] + string([]byte{last + 1})
+			return from, min(after, cmp.Or(to, after))
 		}
-		r := t.rows[key]
-		e, err := r.entry(key)
+	}
+	return from, to
+}
+
+// Scan yields the entries of a range, as the table has them when the loop begins. It delays no other call, so the loop may
+// take long, and may write to the table.
+//
+// The loop continues after a *DecodeError, whose entry has the key and the offset. Any other error ends it.
+func (t *Table[V]) Scan(ctx context.Context, r Range) iter.Seq2[Entry[V], error] {
+	return func(yield func(Entry[V], error) bool) {
+		s, err := t.view.State(ctx)
 		if err != nil {
-			return nil, err
+			yield(Entry[V]{}, err)
+			return
 		}
-		entries = append(entries, e)
-	}
-	return entries, nil
-}
-
-func (t *Table[V]) sortKeys() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.complete && t.order == nil {
-		t.order = skiplist.New(skiplist.GreaterThanFunc(func(a, b any) int {
-			x, _ := a.(string)
-			y, _ := b.(string)
-			return strings.Compare(x, y)
-		}))
-		for key := range t.rows {
-			t.order.Set(key, nil)
+		from, to := r.bounds()
+		now, done := time.Now(), ctx.Done()
+		visit := func(row *latest.Row[V]) bool {
+			switch {
+			case s.Void():
+				yield(Entry[V]{}, ErrReloaded)
+				return false
+			case done != nil && ctx.Err() != nil:
+				yield(Entry[V]{}, ctx.Err())
+				return false
+			case r.Reverse && row.Key < from, !r.Reverse && to != "" && row.Key >= to:
+				return false
+			}
+			return row.Due != 0 && row.IsDueAt(now) || yield(entryOf(row))
+		}
+		if r.Reverse {
+			s.Below(to, visit)
+		} else {
+			s.From(from, visit)
 		}
 	}
 }
 
-// Put appends a value, and returns its offset once the table has it. So it waits for a transaction that was open
-// before. If only that wait fails, the error matches seglog.ErrUnconfirmed.
-func (t *Table[V]) Put(ctx context.Context, key string, value V) (offset int64, err error) {
-	if t.codec.Encode == nil {
-		return -1, &seglog.OptionError{Field: "Codec.Encode", Value: "nil", Want: "a function"}
+// List returns the entries whose keys begin with prefix, in the order of their bytes. If some cannot be decoded, it
+// returns the others, and the first *DecodeError.
+func (t *Table[V]) List(prefix string) (entries []Entry[V], first error) {
+	for e, err := range t.Scan(context.Background(), Range{Prefix: prefix}) {
+		switch {
+		case err == nil:
+			entries = append(entries, e)
+		case err == ErrReloaded:
+			return t.List(prefix)
+		default:
+			first = cmp.Or(first, err)
+		}
 	}
-	data, err := t.codec.Encode(value)
-	if err != nil {
-		return -1, fmt.Errorf("encode the value: %w", err)
-	}
-	if data == nil { // that would delete the key
-		data = []byte{}
-	}
-	return t.write(ctx, key, data)
+	return entries, first
 }
 
-// Delete is like Put, but appends a tombstone.
-func (t *Table[V]) Delete(ctx context.Context, key string) (offset int64, err error) {
-	return t.write(ctx, key, nil)
-}
-
-func (t *Table[V]) write(ctx context.Context, key string, value []byte) (int64, error) {
-	select {
-	case <-t.stopped:
-		return -1, ErrClosed
-	default:
-	}
-	at, err := t.log.AppendContext(ctx, []seglog.Record{{Key: append([]byte{}, key...), Value: value}}, nil)
-	if err != nil {
-		return -1, err
-	}
-	if err := t.WaitFor(ctx, at.LastOffset); err != nil {
-		return at.LastOffset, fmt.Errorf("%w: it has offset %d: %w", seglog.ErrUnconfirmed, at.LastOffset, err)
-	}
-	return at.LastOffset, nil
-}
-
-// CatchUp waits until the table reflects all that was committed or erased before the call. It does not wait for the
-// records behind an open transaction.
-func (t *Table[V]) CatchUp(ctx context.Context) error { return t.WaitFor(ctx, -1) }
-
-// WaitFor is like CatchUp, but also waits until the table has passed an offset, such as that of a write by another
-// process or in a transaction.
-func (t *Table[V]) WaitFor(ctx context.Context, offset int64) error {
-	t.mu.RLock()
-	earlier := t.begun
-	t.mu.RUnlock()
-	signal(t.wake)
-	err := t.readLock(ctx, func() bool { return t.ended > earlier && (t.reached > offset || t.err != nil) })
-	if err == nil {
-		t.mu.RUnlock()
-	}
+// CatchUp waits until the table reflects all that was committed, deleted or erased before the call.
+func (t *Table[V]) CatchUp(ctx context.Context) error {
+	_, err := t.view.CatchUp(ctx)
 	return err
 }
 
-// readLock waits until the table is complete and `done`, if not nil, is true. It holds the lock unless it fails.
-func (t *Table[V]) readLock(ctx context.Context, done func() bool) error {
-	for {
-		t.mu.RLock()
-		err, progress := t.err, t.progress
-		settled := done == nil || done()
-		if settled && err == nil && t.complete {
-			return nil
-		}
-		t.mu.RUnlock()
-		if err != nil && (settled || errors.Is(err, ErrClosed)) {
-			return err
-		}
-		select {
-		case <-progress:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+// WaitFor is like CatchUp, but also waits until the table has passed an offset, such as that of a write by another
+// process. If that record is in a transaction, it waits for the end of the transaction.
+func (t *Table[V]) WaitFor(ctx context.Context, offset int64) error {
+	return t.view.WaitFor(ctx, offset)
 }

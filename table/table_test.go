@@ -125,11 +125,11 @@ func TestOnlyCommittedRecordsCount(t *testing.T) {
 	inTransaction(t, l, 2, "committed", "2")
 	require.Empty(t, contents(t, tab))
 
+	put(t, tab, "behind=3")
+	require.Equal(t, map[string]string{"behind": "3"}, contents(t, tab))
 	soon, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
-	offset, err := tab.Put(soon, "behind", "3")
-	require.ErrorIs(t, err, seglog.ErrUnconfirmed)
-	require.EqualValues(t, 2, offset)
+	require.ErrorIs(t, tab.WaitFor(soon, 1), context.DeadlineExceeded)
 
 	(&testkit.Producer{T: t, Log: l, ID: 2, Txn: true}).End(seglog.Commit)
 	marker := (&testkit.Producer{T: t, Log: l, ID: 1, Txn: true}).End(seglog.Abort)
@@ -240,20 +240,27 @@ func TestADamagedSnapshotIsNeverUsed(t *testing.T) {
 	for at := range whole {
 		flipped := append([]byte{}, whole...)
 		flipped[at] ^= 1
-		for _, damaged := range [][]byte{flipped, whole[:at]} {
+		for _, damaged := range [][]byte{flipped, whole[:at], append(make([]byte, at+12), whole[min(at+12, len(whole)):]...)} {
 			require.NoError(t, os.WriteFile(path, damaged, 0o600))
 			tab, err := table.Open(t.Context(), l, counting(new(atomic.Int64)), opts)
-			if len(damaged) > 0 && !strings.Contains(string(damaged), "seglog.table") {
-				require.ErrorContains(t, err, "is not the snapshot of a table")
-				require.Equal(t, damaged, testkit.ReadFile(t, path))
-				continue
-			}
 			require.NoError(t, err)
 			entries, err := tab.List("")
 			require.NoError(t, err)
 			require.Equal(t, want, entries, "byte %d", at)
 			require.ErrorIs(t, tab.Close(), os.ErrPermission)
 		}
+	}
+}
+
+func TestAnotherFileIsNotTakenForASnapshot(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), testkit.Compacted)
+	testkit.Put(t, l, "a", strings.Repeat("long", 100))
+	path := filepath.Join(t.TempDir(), "notes")
+	for _, data := range [][]byte{[]byte("a note"), testkit.ReadFile(t, testkit.SegmentFile(l.Dir(), 0, ".log"))} {
+		require.NoError(t, os.WriteFile(path, data, 0o600))
+		_, err := table.Open(t.Context(), l, counting(new(atomic.Int64)), &table.Options{Snapshot: path})
+		require.ErrorContains(t, err, "is not the snapshot of a table")
+		require.Equal(t, data, testkit.ReadFile(t, path))
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
-	"github.com/seglog/seglog/table"
 )
 
 // killedInTransaction returns a log with the record 0, the record 1 of producer 7, and the record 2. Their keys are
@@ -129,8 +128,6 @@ func TestAReadFailsAtATransactionThatNothingWillEnd(t *testing.T) {
 		_, err = l.Get(1)
 		requireHanging(t, err, 7, 1)
 		require.ErrorContains(t, err, "call Log.AbortTransaction(7, nil)")
-		_, err = table.Open(ctx, l, table.JSON[string](), nil)
-		requireHanging(t, err, 7, 1)
 
 		for _, opts := range []seglog.IterOptions{{To: 1}, {To: 1, Follow: true}, {Isolation: seglog.ReadUncommitted}} {
 			_, err = countUntilError(l.Records(ctx, 0, &opts))
