@@ -60,6 +60,21 @@ type Job struct {
 // ErrPermanent, wrapped in the error of a job, sends it to the dead letters without a retry.
 var ErrPermanent = errors.New("permanent failure")
 
+// RetryAfter returns an error for a job that chooses the delay of its retry, as HTTP's Retry-After does. The delay takes the
+// place of the one in Queue.Delays, which still says how many retries there are. No delay holds up a shorter one.
+func RetryAfter(delay time.Duration, cause error) error {
+	return &retryAfter{min(max(delay, 0), 1<<lastStage*time.Millisecond), cmp.Or(cause, errRetryAfter)}
+}
+
+type retryAfter struct {
+	delay time.Duration
+	error
+}
+
+func (e *retryAfter) Unwrap() error { return e.error }
+
+var errRetryAfter = errors.New("the job has asked for a retry")
+
 // DeadLetterTopic returns "<Topic>.<Group>.dead". Its partition 0 gets the jobs that were
 // given up, with their key, value and headers, plus HeaderError and the headers beside it.
 func (q Queue) DeadLetterTopic() string { return q.Topic + "." + q.Group + ".dead" }
@@ -73,7 +88,7 @@ func (q Queue) DeadLetterTopic() string { return q.Topic + "." + q.Group + ".dea
 //
 // Stop the queue before you reset or delete its group. While it runs, that fails with offsetslog.ErrAssigned.
 func (q Queue) Run(ctx context.Context, dir *seglog.Dir, store Coordinator, work func(context.Context, Job) error) error {
-	r := &queueRun{Queue: q, dir: dir, work: work, finished: make(chan struct{}, 1)}
+	r := &queueRun{Queue: q, dir: dir, work: work, finished: make(chan struct{}, 1), created: make(chan struct{}, 1)}
 	if err := r.run(ctx, store); err != nil {
 		return fmt.Errorf("queue %.249s: %w", q.Topic, err)
 	}
@@ -122,6 +137,7 @@ type queueRun struct {
 	consumer *Consumer
 	waiting  *lanes
 	finished chan struct{} // there is something to commit
+	created  chan struct{} // there is a new retry topic
 	resizing sync.Mutex    // held while the options of a topic are changed
 	running  sync.WaitGroup
 }
@@ -129,9 +145,11 @@ type queueRun struct {
 // task is a job, and the record in Topic or in a retry topic that it came from.
 type task struct {
 	Job
-	due    time.Time
-	from   *Batch // without its records
-	offset int64
+	due     time.Time
+	rest    time.Duration // of a chosen delay, after `due`
+	failure string        // of the last attempt
+	from    *Batch        // without its records
+	offset  int64
 }
 
 func (r *queueRun) run(outer context.Context, store Coordinator) (err error) {
@@ -199,24 +217,38 @@ func (r *queueRun) serve(ctx context.Context) error {
 		if removed, err := r.isRemoved(ctx, t); err != nil {
 			return err
 		} else if !removed && !r.comesAgain(t) {
-			if failure := r.attempt(ctx, &t.Job); failure != nil {
-				if ctx.Err() != nil {
-					return nil
-				}
-				if err := r.putBack(ctx, t, failure); err != nil {
-					return err
-				}
+			if err := r.do(ctx, t); err == errInterrupted {
+				return nil
+			} else if err != nil {
+				return err
 			}
 		}
 		if err := t.from.complete(t.offset); err != nil && !errors.Is(err, ErrStale) {
 			return err
 		}
-		select {
-		case r.finished <- struct{}{}:
-		default:
-		}
+		waiting.Nudge(r.finished)
 	}
 	return nil
+}
+
+var errInterrupted = errors.New("the queue has stopped during the attempt")
+
+// do runs a job and stores its outcome, or passes it on to wait for the rest of its delay.
+func (r *queueRun) do(ctx context.Context, t *task) error {
+	if t.rest > 0 {
+		if left := time.Until(t.due.Add(t.rest)); left > 0 {
+			return r.putBack(ctx, t, t.Attempt-1, stageFor(left))
+		}
+	}
+	failure := r.attempt(ctx, &t.Job)
+	switch {
+	case failure == nil:
+		return nil
+	case ctx.Err() != nil:
+		return errInterrupted
+	}
+	t.failure = fmt.Sprintf("%.2000v", failure)
+	return r.putBack(ctx, t, t.Attempt, r.placeFor(t.Attempt, failure))
 }
 
 // comesAgain reports whether the consumer reads the task's record once more. A reset of its position forgets the jobs in
@@ -264,6 +296,8 @@ func (r *queueRun) keepUp(ctx context.Context) error {
 		case <-r.finished:
 			err = r.consumer.CommitSync(ctx, nil)
 		case <-tick.C:
+			err = r.upkeep(ctx)
+		case <-r.created:
 			err = r.upkeep(ctx)
 		case <-ctx.Done():
 			return nil

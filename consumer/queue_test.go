@@ -169,3 +169,32 @@ func TestAFinishedRetryLeavesTheDiskWithinItsRetention(t *testing.T) {
 		})
 	}
 }
+
+func TestAJobChoosesItsDelayAndHoldsUpNoShorterOne(t *testing.T) {
+	turned(t, func(t *testing.T, h *house) {
+		delays := []string{"3h", "3h", "3h", "2h59m", "1m30s", "1m29s", "1s", "5ms", "0s", "-1s"}
+		h.write(orders, delays...)
+		q, began := Queue{Topic: "orders", Group: "g", Delays: []time.Duration{time.Hour}, MaxInFlight: 2}, time.Now()
+		retried := map[int64]time.Duration{}
+		work := func(_ context.Context, j Job) error {
+			delay, _ := time.ParseDuration(string(j.Value))
+			if j.Attempt == 2 {
+				require.NotContains(t, retried, j.Offset)
+				retried[j.Offset] = time.Since(began) - max(delay, 0)
+			}
+			return fmt.Errorf("busy: %w", RetryAfter(delay, errors.New("429")))
+		}
+		next := make(chan *house, 1)
+		time.AfterFunc(10*time.Minute, func() { next <- h.killed() })
+		h.runQueue(q, 11*time.Minute, work)
+		h = <-next
+		h.runQueue(q, 4*time.Hour, work)
+		require.Len(t, retried, len(delays))
+		for offset, late := range retried {
+			require.True(t, 0 <= late && late <= 16*time.Millisecond, "%s is %v late", delays[offset], late)
+		}
+		dead := h.deadLetters(q)
+		require.Len(t, dead, len(delays))
+		require.Equal(t, []string{"2", "busy: 429"}, []string{dead[0][HeaderAttempts], dead[0][HeaderError]})
+	})
+}

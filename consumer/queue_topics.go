@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/bits"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/topicconfig"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
@@ -25,7 +27,8 @@ const (
 	HeaderOffset    = headerPrefix + "offset"    // of the original record
 	HeaderTimestamp = headerPrefix + "timestamp" // of the original record
 
-	headerDue     = headerPrefix + "due" // of a retry, in milliseconds since the epoch
+	headerDue     = headerPrefix + "due"  // of a retry, in milliseconds since the epoch
+	headerRest    = headerPrefix + "rest" // of a retry: the milliseconds that it must wait after that, if any
 	headerVersion = headerPrefix + "version"
 	headerPrefix  = "seglog.queue."
 )
@@ -60,6 +63,16 @@ func (r *queueRun) prepareTopics() error {
 		}
 	}
 	return nil
+}
+
+// prepareStage creates the retry topic of a stage at its first use, and has the consumer read it.
+func (r *queueRun) prepareStage(topic string) error {
+	if r.dir.Incarnation(topic, 0).Serial != 0 {
+		return nil
+	}
+	_, err := r.logFor(topic, 0)
+	waiting.Nudge(r.created)
+	return err
 }
 
 // logFor returns the log of a retry or dead-letter topic, set up so that it loses no job and
@@ -156,9 +169,38 @@ func deleteUnheld(log *seglog.Log, offset int64) error {
 	return log.DeleteBefore(offset)
 }
 
-// putBack stores a failed job for its next attempt, or as a dead letter. It is on disk before
-// the failed attempt is committed. It stores nothing for a job that was removed while it ran.
-func (r *queueRun) putBack(ctx context.Context, t *task, failure error) error {
+// wait says where a job waits, and for how long. It is zero for a dead letter.
+type wait struct {
+	lane        int // the number of the retry topic
+	delay, rest time.Duration
+}
+
+// All jobs of a retry topic have the same delay, so none holds up a shorter one. A chosen delay is therefore waited out in
+// stages. The retry topic maxRetries+n has the delay of 2^n milliseconds.
+const firstStage, lastStage = 4, 40
+
+// stageFor returns the longest stage within a delay, or the first.
+func stageFor(delay time.Duration) wait {
+	n := min(max(bits.Len64(uint64(delay.Milliseconds()))-1, firstStage), lastStage)
+	stage := time.Millisecond << n
+	return wait{maxRetries + n, stage, max(delay-stage, 0)}
+}
+
+// placeFor returns where a job goes after a failed attempt.
+func (r *queueRun) placeFor(attempt int, failure error) wait {
+	var chosen *retryAfter
+	switch {
+	case attempt > len(r.Delays) || errors.Is(failure, ErrPermanent):
+		return wait{}
+	case errors.As(failure, &chosen):
+		return stageFor(chosen.delay)
+	}
+	return wait{lane: attempt, delay: r.Delays[attempt-1]}
+}
+
+// putBack stores a job that has failed some attempts for its next one, or as a dead letter. It is on disk before the task
+// is committed. It stores nothing for a job that was removed while it ran.
+func (r *queueRun) putBack(ctx context.Context, t *task, attempts int, w wait) error {
 	endDelay := r.consumer.delayErasuresOf(t.from.TopicPartition, t.TopicPartition)
 	defer endDelay()
 	if removed, err := r.isRemoved(ctx, t); removed || err != nil {
@@ -169,19 +211,27 @@ func (r *queueRun) putBack(ctx context.Context, t *task, failure error) error {
 	add := func(key string, value any) {
 		rec.Headers = append(rec.Headers, seglog.Header{Key: key, Value: fmt.Append(nil, value)})
 	}
-	add(HeaderError, fmt.Sprintf("%.2000v", failure))
-	add(HeaderAttempts, job.Attempt)
+	add(HeaderError, t.failure)
+	add(HeaderAttempts, attempts)
 	add(HeaderTopic, job.Topic)
 	add(HeaderPartition, job.Partition)
 	add(HeaderOffset, job.Offset)
 	add(HeaderTimestamp, job.Timestamp)
 	add(headerVersion, 1)
 	topic := r.DeadLetterTopic()
-	if job.Attempt <= len(r.Delays) && !errors.Is(failure, ErrPermanent) {
-		topic = r.retryPrefix() + strconv.Itoa(job.Attempt)
+	if w.lane > 0 {
+		topic = r.retryPrefix() + strconv.Itoa(w.lane)
 		now := time.Now()
 		rec.Timestamp = now.UnixMilli()
-		add(headerDue, now.Add(r.Delays[job.Attempt-1]).Add(time.Millisecond-1).UnixMilli())
+		add(headerDue, now.Add(w.delay).Add(time.Millisecond-1).UnixMilli())
+	}
+	if w.rest > 0 {
+		add(headerRest, (w.rest + time.Millisecond - 1).Milliseconds())
+	}
+	if w.lane > maxRetries {
+		if err := r.prepareStage(topic); err != nil {
+			return err
+		}
 	}
 	records := []seglog.Record{rec}
 	log, err := r.logFor(topic, record.SizeUpperBound(records))
@@ -208,6 +258,9 @@ func (r *queueRun) fill(t *task, b *Batch, rec *seglog.Record) {
 			t.Headers = append(t.Headers, h)
 			continue
 		}
+		if h.Key == HeaderError {
+			t.failure = string(h.Value)
+		}
 		n, err := strconv.ParseInt(string(h.Value), 10, 64)
 		if err != nil || b.Topic == r.Topic {
 			continue
@@ -221,6 +274,8 @@ func (r *queueRun) fill(t *task, b *Batch, rec *seglog.Record) {
 			t.Offset = n
 		case HeaderTimestamp:
 			t.Timestamp = n
+		case headerRest:
+			t.rest = time.Duration(min(n, 1<<lastStage)) * time.Millisecond
 		case headerDue:
 			// If the clock has stepped back since, the job waits for its delay once more at most.
 			due, now := time.UnixMilli(n), time.Now()

@@ -307,6 +307,9 @@ func sourcesFirst(plans []erased) {
 			if i := strings.LastIndex(topic, ".retry."); i >= 0 {
 				if attempt, err := strconv.Atoi(topic[i+len(".retry."):]); err == nil {
 					stages[topic] = attempt
+					if attempt > 100 { // consumer.RetryAfter passes a job down through these
+						stages[topic] = 1000 - attempt
+					}
 				}
 			}
 		}
