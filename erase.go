@@ -29,6 +29,7 @@ import (
 // EraseOptions choose the records for Erase. A record is chosen if it has one of the keys or one of the offsets.
 type EraseOptions struct {
 	// Keys chooses all records with these keys, including tombstones and aborted records. No key may be nil.
+	// In the topic of package schedule, it chooses the jobs that have such an id or such a key.
 	Keys [][]byte
 	// Offsets chooses the records in these ranges, which must not be empty. The record at offset 7 is
 	// {First: 7, Next: 8}. An offset without a record matches nothing.
@@ -196,6 +197,7 @@ func (e *erasing) run() error {
 	defer e.selection.Close()
 	defer e.noteFound()
 	e.identify()
+	e.selection.Jobs = e.topic == erasure.JobsTopic
 	if err := e.check(); err != nil {
 		return err
 	}
@@ -265,6 +267,11 @@ func (e *erasing) eraseSegments() error {
 	if !e.options.DryRun {
 		e.tiers.erasures.Add(1)
 		defer e.tiers.erasures.Add(-1)
+	}
+	if e.selection.Jobs && !e.options.DryRun { // the copy of a job that is being moved must be below the end
+		if err := e.copying.Wait(e.ctx); err != nil {
+			return fmt.Errorf("wait for the scheduler: %w", err)
+		}
 	}
 	e.append.later.Push()
 	e.maintain.Lock()
@@ -467,7 +474,7 @@ func (e *erasing) Where(keys [][]byte) (ranges []OffsetRange, err error) {
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	if e.index == nil || e.scanIsCheaper(len(keys)) {
+	if e.index == nil || e.selection.Jobs || e.scanIsCheaper(len(keys)) {
 		return []OffsetRange{{First: 0, Next: e.selection.End}}, nil
 	}
 	found := map[OffsetRange]bool{}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/erasure"
 )
 
 // This file erases the same keys from several partitions.
@@ -19,7 +20,8 @@ type DirEraseResult struct {
 }
 
 // Erase is [Log.Erase] for each of the partitions, of which it uses only Topic and Partition. It takes them in the given
-// order, so put a topic before those that get its retries and dead letters. After a failure in one partition it goes on
+// order, so put a topic before those that get its retries and dead letters. The topic of package schedule
+// always comes first, so that a job which is delivered meanwhile is found in its target. After a failure in one partition it goes on
 // with the next. The error joins those of all partitions. EraseOptions.Offsets needs a single partition.
 //
 // A loop over Log.Erase costs the number of keys, and the number of the directory's partitions, for each log. Erase
@@ -37,15 +39,20 @@ func (d *Dir) Erase(ctx context.Context, partitions []PartitionInfo, opts *Erase
 		return result, fmt.Errorf("erase %s: %w", d.path, err)
 	}
 	result.Partitions = make([]ErasedPartition, len(partitions))
-	for i, p := range partitions {
-		var log *Log
-		err := waiting.Err(ctx)
-		if err == nil {
-			log, err = d.Partition(p.Topic, p.Partition)
-		}
-		result.Partitions[i].Err = err
-		if err == nil {
-			call.erase(log, i, &result.Partitions[i])
+	for _, jobs := range []bool{true, false} {
+		for i, p := range partitions {
+			if jobs != (p.Topic == erasure.JobsTopic) {
+				continue
+			}
+			var log *Log
+			err := waiting.Err(ctx)
+			if err == nil {
+				log, err = d.Partition(p.Topic, p.Partition)
+			}
+			result.Partitions[i].Err = err
+			if err == nil {
+				call.erase(log, i, &result.Partitions[i])
+			}
 		}
 	}
 	result.KeyRecords = call.complete()

@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -110,7 +111,7 @@ type EraseRemains struct {
 	// unpack, and the targets of segments that were symbolic links.
 	Files []string
 	// Topics has the other topics of the log directory to which a consumer.Queue or a share group may have copied the
-	// records, as retries or dead letters. Erase there too.
+	// records, as retries or dead letters, and the topic of package schedule, where more may wait. Erase there too.
 	Topics []string
 	// Tombstones counts the erased tombstones, and LastTombstone is the offset of the last one. A consumer that had not
 	// read a tombstone never learns of the deletion, so its cache keeps the key's old value.
@@ -135,8 +136,12 @@ func (r EraseRemains) Notes() (notes []string) {
 	for _, node := range r.Replicas {
 		notes = append(notes, fmt.Sprintf("the replica on node %d", node))
 	}
-	if len(r.Topics) > 0 {
-		notes = append(notes, "retries and dead letters in the topics "+strings.Join(r.Topics, ", "))
+	copies := slices.DeleteFunc(slices.Clone(r.Topics), func(topic string) bool { return topic == erasure.JobsTopic })
+	if len(copies) > 0 {
+		notes = append(notes, "retries and dead letters in the topics "+strings.Join(copies, ", "))
+	}
+	if len(copies) < len(r.Topics) {
+		notes = append(notes, "jobs that wait in the topic "+erasure.JobsTopic)
 	}
 	if r.Tombstones > 0 {
 		notes = append(notes, fmt.Sprintf("the cache of a consumer that had not read the erased tombstone at offset %d", r.LastTombstone))

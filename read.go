@@ -551,6 +551,8 @@ func (l invalidations) HasErased(offset int64) bool {
 
 func (l invalidations) DelayErasures() (end func()) { return l.copying.Begin() }
 
+func (l invalidations) Erasing() bool { return l.tiers.erasures.Load() > 0 }
+
 // readLog implements reading.Log.
 type readLog struct{ l *Log }
 

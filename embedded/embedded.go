@@ -1,5 +1,5 @@
 // Package embedded opens everything that an application needs with one call: a directory of
-// partitions, its consumer groups and its transactions. One call closes them in the right order.
+// partitions, its consumer groups, its transactions and its jobs for later. One call closes them in the right order.
 //
 //	node, err := embedded.Open("data")
 //	defer node.Close()
@@ -7,6 +7,7 @@
 //	orders, err := node.Dir().EnsurePartition("orders", 0)
 //	billing, err := node.NewConsumer("billing")
 //	producer, err := node.Transactions().Init(ctx, "teller-1", time.Minute)
+//	err = node.Schedule().Put(ctx, schedule.Job{ID: "remind-17", At: tomorrow, Topic: "orders", Value: body})
 //
 // It uses the presets for applications, such as [seglog.AppDirOptions]. Records and committed offsets are
 // kept for ever, and a new group starts at the first record.
@@ -25,6 +26,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/consumer"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/schedule"
 	"github.com/seglog/seglog/txn"
 )
 
@@ -39,12 +41,13 @@ type Options struct {
 	Transactions txn.Options
 }
 
-// Node is an open directory with its group and transaction coordinators. It is safe for
+// Node is an open directory with its group and transaction coordinators, and its scheduler. It is safe for
 // concurrent use.
 type Node struct {
 	dir          *seglog.Dir
 	groups       *offsetslog.Store
 	transactions *txn.Coordinator
+	scheduler    *schedule.Scheduler
 
 	mu        sync.Mutex
 	closing   bool
@@ -52,7 +55,7 @@ type Node struct {
 }
 
 // Open opens the directory at path, and creates it if needed. Each function in configure may change
-// the presets. After an error nothing is left open.
+// the presets. After an error nothing is left open. Open delivers the jobs that have come due; see [schedule.Open].
 func Open(path string, configure ...func(*Options)) (*Node, error) {
 	opts := Options{Dir: seglog.AppDirOptions(), Groups: offsetslog.AppOptions()}
 	apply(&opts, configure)
@@ -71,7 +74,11 @@ func Open(path string, configure ...func(*Options)) (*Node, error) {
 	if err != nil {
 		return nil, errors.Join(err, groups.Close(), dir.Close())
 	}
-	return &Node{dir: dir, groups: groups, transactions: transactions}, nil
+	scheduler, err := schedule.Open(transactions)
+	if err != nil {
+		return nil, errors.Join(err, transactions.Close(), groups.Close(), dir.Close())
+	}
+	return &Node{dir: dir, groups: groups, transactions: transactions, scheduler: scheduler}, nil
 }
 
 func apply[T any](opts *T, configure []func(*T)) {
@@ -90,6 +97,9 @@ func (n *Node) Groups() *offsetslog.Store { return n.groups }
 
 // Transactions returns the transaction coordinator.
 func (n *Node) Transactions() *txn.Coordinator { return n.transactions }
+
+// Schedule returns the scheduler, which appends records at a later time.
+func (n *Node) Schedule() *schedule.Scheduler { return n.scheduler }
 
 // NewConsumer returns a consumer in a group. Its options start as consumer.AppOptions, and each
 // function in configure may change them. Node.Close closes the consumer if you have not.
@@ -118,7 +128,7 @@ func isClosed(c *consumer.Consumer) bool {
 	}
 }
 
-// Close closes, in this order, the consumers of NewConsumer, which commit what is done; the
+// Close closes, in this order, the consumers of NewConsumer, which commit what is done; the scheduler; the
 // transaction coordinator, which aborts open transactions; the groups; and the directory. It
 // continues after an error, and returns all errors. You may call it again.
 //
@@ -139,5 +149,5 @@ func (n *Node) Close() error {
 		}
 		<-c.Done() // another goroutine may still be closing it
 	}
-	return errors.Join(errors.Join(errs...), n.transactions.Close(), n.groups.Close(), n.dir.Close())
+	return errors.Join(errors.Join(errs...), n.scheduler.Close(), n.transactions.Close(), n.groups.Close(), n.dir.Close())
 }

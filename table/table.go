@@ -130,7 +130,7 @@ func Open[V any](ctx context.Context, log *seglog.Log, codec Codec[V], opts *Opt
 	}
 	t := &Table[V]{codec: codec, saves: opts.Snapshot != ""}
 	o := latest.Options[V]{
-		Decode: codec.Decode, Hashed: true, Snapshot: opts.Snapshot, FS: cmp.Or(opts.FS, seglog.OSFS()),
+		Name: "table", Decode: codec.Decode, Hashed: true, Snapshot: opts.Snapshot, FS: cmp.Or(opts.FS, seglog.OSFS()),
 		Interval: cmp.Or(opts.Interval, 100*time.Millisecond), OnChange: t.watching.note,
 		Logger: cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)).With("log", log.Dir()),
 	}

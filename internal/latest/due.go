@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/seglog/seglog"
@@ -94,13 +95,19 @@ func (v *View[V]) keepTime(ctx context.Context) {
 	failed := map[*Row[V]]bool{}
 	var retryAt time.Time
 	var logged string
-	for {
-		if len(failed) > 0 && !time.Now().Before(retryAt) {
+	start, passed := time.Now().UnixMilli(), sync.OnceFunc(func() { close(v.overdue) })
+	for known := 0; ; {
+		// Not while rows keep failing, because so many may fail that those after them would never have their turn.
+		if len(failed) == known && known > 0 && !time.Now().Before(retryAt) {
 			clear(failed)
 		}
-		wait, rest, err := v.handleDue(ctx, failed, &retryAt)
+		known = len(failed)
+		first, wait, rest, err := v.handleDue(ctx, failed, &retryAt)
+		if first == nil || first.Due > start || err != nil {
+			passed()
+		}
 		if err != nil && ctx.Err() == nil && !errors.Is(err, seglog.ErrConflict) {
-			if err.Error() != logged {
+			if err.Error() != logged && !errors.Is(err, seglog.ErrClosed) {
 				v.opts.Logger.Error("cannot act on the records that are due; trying again", "cause", err)
 			}
 			wait, rest, logged = afterError, afterError, err.Error()
@@ -111,6 +118,13 @@ func (v *View[V]) keepTime(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// AwaitOverdue waits until OnDue has had the rows that were due when the view was opened, or has failed, or for a limited time.
+func (v *View[V]) AwaitOverdue(limit time.Duration) {
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	pause(context.Background(), timer, limit, v.overdue)
 }
 
 // pause waits for a time, or for a signal. It reports false if ctx has ended.
@@ -126,12 +140,12 @@ func pause(ctx context.Context, timer *time.Timer, d time.Duration, wake <-chan 
 	return ctx.Err() == nil
 }
 
-// handleDue calls OnDue once, if any row is due. It returns the time until the next call is needed, unless the view
-// changes, and how long to rest even if it does.
-func (v *View[V]) handleDue(ctx context.Context, failed map[*Row[V]]bool, retryAt *time.Time) (wait, rest time.Duration, _ error) {
+// handleDue calls OnDue once, if any row is due. It returns the first of those rows, the time until the next call is needed
+// unless the view changes, and how long to rest even if it does.
+func (v *View[V]) handleDue(ctx context.Context, failed map[*Row[V]]bool, retryAt *time.Time) (first *Row[V], wait, rest time.Duration, _ error) {
 	s, err := v.State(ctx)
 	if err != nil {
-		return 0, 0, err
+		return nil, 0, 0, err
 	}
 	now := time.Now()
 	rows, wait, passed := s.Due(now, v.opts.MaxDue, failed)
@@ -139,7 +153,7 @@ func (v *View[V]) handleDue(ctx context.Context, failed map[*Row[V]]bool, retryA
 		if passed > 0 {
 			rest = time.Since(now) * restFactor
 		}
-		return wait, rest, nil
+		return nil, wait, rest, nil
 	}
 	left, err := v.opts.OnDue(ctx, v, s, rows)
 	if len(failed) == 0 {
@@ -149,7 +163,7 @@ func (v *View[V]) handleDue(ctx context.Context, failed map[*Row[V]]bool, retryA
 		failed[r] = true
 	}
 	_, stale := v.CatchUp(ctx)
-	return 0, 0, cmp.Or(err, stale)
+	return rows[0], 0, 0, cmp.Or(err, stale)
 }
 
 // Due returns the earliest rows that are due, apart from those in `except`, and those whose key is in an open transaction.
@@ -164,7 +178,7 @@ func (s *State[V]) Due(now time.Time, most int, except map[*Row[V]]bool) (rows [
 			return rows, min(wait, left), passed
 		case left > 0:
 			wait, passed = min(wait, left), passed+1
-		case except[r], len(s.open) > 0 && s.undecided(r.Key) != nil:
+		case except[r], s.IsUndecided(r.Key):
 			passed++
 		default:
 			rows = append(rows, r)

@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/record"
 )
 
@@ -52,7 +53,7 @@ func (v *View[V]) reset() {
 
 // discard empties the view.
 func (v *View[V]) discard(cause error) {
-	v.opts.Logger.Warn("a table reads its log again", "cause", cause)
+	condition.Notice.Warn(v.opts.Logger, "a "+v.opts.Name+" reads its log again", "cause", cause)
 	v.void.Store(true)
 	v.setStatus(nil, nil)
 	v.hashedMu.Lock()

@@ -117,6 +117,18 @@ func (s *State[V]) All() iter.Seq[*Row[V]] { return s.rows.Scan }
 // ByTime yields the rows that have a time, earliest first. Those with the same time are in the order of their offsets.
 func (s *State[V]) ByTime() iter.Seq[*Row[V]] { return s.timed.Scan }
 
+// Untimed yields the rows that have no time, in the order of their keys. It costs nothing if there are none.
+func (s *State[V]) Untimed() iter.Seq[*Row[V]] {
+	return func(yield func(*Row[V]) bool) {
+		if s.rows.Len() > s.timed.Len() {
+			s.rows.Scan(func(r *Row[V]) bool { return r.Due != 0 || yield(r) })
+		}
+	}
+}
+
+// IsUndecided reports whether an open transaction has written the key.
+func (s *State[V]) IsUndecided(key string) bool { return len(s.open) > 0 && s.undecided(key) != nil }
+
 // Unchanged returns the condition that the keys are still as in s. None of them may be in an open transaction.
 func (s *State[V]) Unchanged(keys ...[]byte) seglog.Condition {
 	return seglog.UnchangedSince(s.read.offset, s.read.revision, keys...)

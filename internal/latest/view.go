@@ -11,8 +11,10 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Options are the settings of a View. Interval and Logger are required.
+// Options are the settings of a View. Name, Interval and Logger are required.
 type Options[V any] struct {
+	// Name says in the logger's lines what has the view, such as "table".
+	Name string
 	// Decode converts a value. It may keep its argument. If it is nil, no value is kept.
 	Decode func([]byte) (V, error)
 	// Hashed makes Get several times faster, for about 50 bytes a key.
@@ -47,6 +49,7 @@ type View[V any] struct {
 	running  sync.WaitGroup
 	wake     chan struct{} // starts a round
 	hasTimes chan struct{} // a State with times was published
+	overdue  chan struct{} // is closed once OnDue has had the rows that were due at the start, or has failed
 	saving   sync.Mutex    // is held while the snapshot changes
 
 	status atomic.Pointer[status[V]]
@@ -71,7 +74,7 @@ type status[V any] struct {
 
 // Open returns a view that has caught up.
 func Open[V any](ctx context.Context, log *seglog.Log, opts Options[V]) (*View[V], error) {
-	v := &View[V]{log: log, opts: opts, wake: make(chan struct{}, 1), hasTimes: make(chan struct{}, 1)}
+	v := &View[V]{log: log, opts: opts, wake: make(chan struct{}, 1), hasTimes: make(chan struct{}, 1), overdue: make(chan struct{})}
 	v.readOnly = !errors.Is(log.Refresh(), seglog.ErrOption)
 	v.status.Store(&status[V]{replaced: make(chan struct{}), failed: make(chan struct{})})
 	v.reset()

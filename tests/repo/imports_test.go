@@ -101,7 +101,8 @@ var allowedImports = map[string][]string{
 	"txn":        {"internal/base/fault", "internal/engine/condition", "internal/files/partitionlist", "internal/base/fields", "internal/engine/rewound", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "offsetslog", "record", "internal/vfs", "internal/base/wire"},
 	"share":      {"internal/base/fault", "internal/engine/retention", "internal/engine/rewound", "internal/base/fields", "internal/engine/condition", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "offsetslog", "record", "internal/base/wire"},
 	"consumer":   {"internal/engine/revisions", "internal/engine/condition", "internal/engine/topicconfig", "internal/engine/rewound", "internal/base/fields", "internal/base/waiting", "", "offsetslog", "record", "txn", "internal/files/layout"},
-	"embedded":   {"", "consumer", "offsetslog", "txn"},
+	"embedded":   {"", "consumer", "offsetslog", "schedule", "txn"},
+	"schedule":   {"", "record", "txn", "internal/latest", "internal/base/waiting", "internal/engine/condition", "internal/engine/erasure"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 
 	"internal/engine/epochs":  {"internal/engine/condition", "internal/base/fault", "internal/engine/logfiles", "internal/engine/rewound", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/leaderepoch"},
@@ -113,7 +114,7 @@ var allowedImports = map[string][]string{
 	"internal/dir/checkpoints":  {"internal/engine/logfiles", "internal/files/checkpoint", "internal/files/layout", "internal/vfs"},
 	"internal/store/shipment":   {"internal/base/fault", "internal/base/waiting", "internal/engine/condition", "internal/engine/epochs", "internal/engine/logfiles", "internal/engine/reading", "internal/engine/rewound", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/producerstate", "internal/store/backup", "internal/store/tier", "internal/vfs", "segment"},
 	"table":                     {"", "internal/latest"},
-	"internal/latest":           {"", "record", "internal/base/bound", "internal/base/wallclock"},
+	"internal/latest":           {"", "record", "internal/base/bound", "internal/base/wallclock", "internal/engine/condition"},
 	"internal/engine/revisions": {"internal/base/crc32c", "internal/base/fault", "internal/engine/rewound", "internal/files/checkpoint", "internal/engine/segmentset", "internal/files/manifest", "record", "segment"},
 
 	"server/access":           {"internal/files/textfile", "internal/vfs"},

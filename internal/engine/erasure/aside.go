@@ -126,7 +126,7 @@ func (c *content) examineBatch(b record.Batch) (readable bool, err error) {
 		if err != nil {
 			return false, nil
 		}
-		switch key, found := c.indexOf(r.Key); {
+		switch key, found := c.keyOf(r); {
 		case found:
 			c.chosen = true
 			c.matches[key]++
@@ -191,7 +191,7 @@ func (c *content) examineDamagedBatches(f vfs.File, from, to int64) error {
 		}
 		if b, err := record.Parse(whole); err == nil && c.it.Reset(b) == nil {
 			for c.it.Next() {
-				if key, found := c.indexOf(c.it.Record().Key); found {
+				if key, found := c.keyOf(c.it.Record()); found {
 					c.noteDamagedRecord(key)
 				}
 			}

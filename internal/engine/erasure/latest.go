@@ -35,7 +35,7 @@ func (s *Selection) CheckLatest(log Log) error {
 			continue
 		}
 		err := log.Records(Range{First: r.First, Next: min(r.Next, s.End)}, func(r *record.Record, _ bool) error {
-			if r.Key == nil || s.hasKey(r.Key) || keys[string(r.Key)] != nil {
+			if r.Key == nil || s.hasKey(r) || keys[string(r.Key)] != nil {
 				return nil
 			}
 			keys[string(r.Key)] = &history{kept: -1, erased: -1}

@@ -42,6 +42,8 @@ type Selection struct {
 	Start, End int64
 	// Open has the first offset of each open transaction, by producer id.
 	Open map[int64]int64
+	// Jobs says that the log is a partition of JobsTopic.
+	Jobs bool
 
 	// Tombstones counts the tombstones from Start on that Choose has found, and LastTombstone is the offset of the last.
 	Tombstones, LastTombstone int64
@@ -105,8 +107,19 @@ func (s *Selection) indexOf(key []byte) (index int, chosen bool) {
 	return index, chosen && key != nil
 }
 
-func (s *Selection) hasKey(key []byte) bool {
-	_, chosen := s.indexOf(key)
+// keyOf returns the index of the key by which a record is chosen.
+func (s *Selection) keyOf(r *record.Record) (index int, chosen bool) {
+	index, chosen = s.indexOf(r.Key)
+	for i := 0; s.Jobs && !chosen && i < len(r.Headers); i++ {
+		if r.Headers[i].Key == JobKeyHeader {
+			index, chosen = s.indexOf(r.Headers[i].Value)
+		}
+	}
+	return index, chosen
+}
+
+func (s *Selection) hasKey(r *record.Record) bool {
+	_, chosen := s.keyOf(r)
 	return chosen
 }
 
@@ -119,7 +132,7 @@ func (s *Selection) count(r *record.Record) {
 		return
 	}
 	s.counted = r.Offset + 1
-	if key, chosen := s.indexOf(r.Key); chosen {
+	if key, chosen := s.keyOf(r); chosen {
 		s.found[key]++
 	}
 	if r.Key != nil && r.Value == nil && r.Offset >= s.Start {
@@ -130,7 +143,7 @@ func (s *Selection) count(r *record.Record) {
 
 // matches ignores s.End. The key of a marker is not a key of the application.
 func (s *Selection) matches(b record.Batch, r *record.Record) bool {
-	return s.overlaps(r.Offset, r.Offset) || (!b.IsControl() && s.hasKey(r.Key))
+	return s.overlaps(r.Offset, r.Offset) || (!b.IsControl() && s.hasKey(r))
 }
 
 // Choose returns the sorted offsets of the chosen records of b, which are valid until the next call. It refuses a

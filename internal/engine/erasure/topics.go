@@ -15,6 +15,10 @@ func IsInternal(topic string) bool {
 	return brokermeta.IsInternal(topic) || topic == "_seglog_copy" || topic == "_schemas"
 }
 
+// JobsTopic has the records that package schedule delivers later. A record's key is the id of its job, and the header
+// JobKeyHeader has the key that it gets in its target. An erasure looks for keys in both.
+const JobsTopic, JobKeyHeader = "_seglog_schedule", "seglog.job.key.v1"
+
 // KafkaTiers says why a topic with Kafka's tiered storage is refused, and KafkaTiersAdvice names the way out.
 const (
 	KafkaTiers       = "has remote.storage.enable=true in Kafka, whose remote storage would bring the records back"
@@ -33,20 +37,20 @@ func isTrue(setting string) bool { return strings.EqualFold(strings.TrimSpace(se
 // queueSuffix is what a consumer.Queue appends to its topic's name for a topic of retries or dead letters.
 var queueSuffix = regexp.MustCompile(`^\..+\.(retry\.[0-9]+|dead)$`)
 
-// CopyTopics finds the topics of a log directory that may have retries or dead letters of another.
+// CopyTopics finds the topics of a log directory that may have retries, dead letters or waiting jobs of another.
 type CopyTopics struct {
 	all []string // sorted
-	// ofShareGroups may have records of any topic. Any share group may have used any dead-letter topic, and may have
+	// ofAny may have records of any topic. Any share group may have used any dead-letter topic, and may have
 	// done so before its setting was removed.
-	ofShareGroups []string
+	ofAny []string
 }
 
 // NewCopyTopics takes all topics, in any order and with repetitions.
 func NewCopyTopics(all []string, settings func(topic string) map[string]string) *CopyTopics {
 	c := &CopyTopics{all: slices.Compact(slices.Sorted(slices.Values(all)))}
 	for _, topic := range c.all {
-		if strings.HasPrefix(topic, "dlq.") || isTrue(settings(topic)["errors.deadletterqueue.group.enable"]) {
-			c.ofShareGroups = append(c.ofShareGroups, topic)
+		if topic == JobsTopic || strings.HasPrefix(topic, "dlq.") || isTrue(settings(topic)["errors.deadletterqueue.group.enable"]) {
+			c.ofAny = append(c.ofAny, topic)
 		}
 	}
 	return c
@@ -54,7 +58,7 @@ func NewCopyTopics(all []string, settings func(topic string) map[string]string) 
 
 // Of returns the sorted topics that may have copies of the records of the topic `source`.
 func (c *CopyTopics) Of(source string) []string {
-	found := slices.DeleteFunc(slices.Clone(c.ofShareGroups), func(topic string) bool { return topic == source })
+	found := slices.DeleteFunc(slices.Clone(c.ofAny), func(topic string) bool { return topic == source })
 	prefix := source + "."
 	for i, _ := slices.BinarySearch(c.all, prefix); i < len(c.all) && strings.HasPrefix(c.all[i], prefix); i++ {
 		if queueSuffix.MatchString(c.all[i][len(source):]) {

@@ -17,4 +17,7 @@ type Invalidations interface {
 	// DelayErasures keeps erasures from returning until `end` is called. A caller that copies records to another log calls
 	// it first, and then reads the records or checks that they still exist. No copy is then written after their erasure.
 	DelayErasures() (end func())
+	// Erasing reports whether an erasure is searching or rewriting the log. In the topic of package schedule, an erasure
+	// that is not yet running when DelayErasures has returned waits before it begins.
+	Erasing() bool
 }
