@@ -188,11 +188,10 @@ func startNATS(dir string, sync bool) (natsServer, error) {
 }
 
 // publish sends messages a thousand at a time, and checks their acknowledgements.
-func (s natsServer) publish(n int, message func(i int) (subject string, value []byte, options []jetstream.PublishOpt)) error {
+func (s natsServer) publish(n int, message func(i int) *nats.Msg) error {
 	var acks []jetstream.PubAckFuture
 	for i := range n {
-		subject, value, options := message(i)
-		ack, err := s.PublishAsync(subject, value, options...)
+		ack, err := s.PublishMsgAsync(message(i))
 		if err != nil {
 			return err
 		}
@@ -223,13 +222,12 @@ type natsBucket struct {
 	bucket jetstream.KeyValue
 }
 
-func openBucket(dir string, sync bool, config jetstream.KeyValueConfig) (natsBucket, error) {
+func openBucket(dir string, sync bool) (natsBucket, error) {
 	s, err := startNATS(dir, sync)
 	if err != nil {
 		return natsBucket{}, err
 	}
-	config.Bucket = "accounts"
-	bucket, err := s.CreateOrUpdateKeyValue(ctx, config)
+	bucket, err := s.CreateOrUpdateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "accounts"})
 	if err != nil {
 		return natsBucket{}, errors.Join(err, s.Close())
 	}
@@ -237,14 +235,14 @@ func openBucket(dir string, sync bool, config jetstream.KeyValueConfig) (natsBuc
 }
 
 func fillBucket(dir string, order []int) (func() (keyStore, error), error) {
-	s, err := openBucket(dir, false, jetstream.KeyValueConfig{})
+	s, err := openBucket(dir, false)
 	if err != nil {
 		return nil, err
 	}
-	err = s.publish(len(order), func(i int) (string, []byte, []jetstream.PublishOpt) {
-		return "$KV.accounts." + keyOf(order[i]), valueOf(order[i]), nil
+	err = s.publish(len(order), func(i int) *nats.Msg {
+		return &nats.Msg{Subject: "$KV.accounts." + keyOf(order[i]), Data: valueOf(order[i])}
 	})
-	return func() (keyStore, error) { return openBucket(dir, true, jetstream.KeyValueConfig{}) }, errors.Join(err, s.Close())
+	return func() (keyStore, error) { return openBucket(dir, true) }, errors.Join(err, s.Close())
 }
 
 func (s natsBucket) get(key string) (int, error) {
