@@ -1,6 +1,8 @@
 package latest
 
 import (
+	"cmp"
+	"encoding/binary"
 	"math"
 	"slices"
 	"strings"
@@ -115,19 +117,15 @@ func (v *View[V]) publish(lowerings int64) {
 
 // loadTrees builds the trees of a view that has read its log from the start. Sorting is faster than inserting.
 func (v *View[V]) loadTrees() {
-	type keyed struct {
-		key string // saves the sort a pointer's step
-		row *Row[V]
-	}
-	all := make([]keyed, 0, len(v.changes))
+	all := make([]keyed[V], 0, len(v.changes))
 	var timed []*Row[V]
 	for key, r := range v.changes {
-		all = append(all, keyed{key, r})
+		all = append(all, keyed[V]{key: key, row: r})
 		if r.Due != 0 {
 			timed = append(timed, r)
 		}
 	}
-	slices.SortFunc(all, func(a, b keyed) int { return strings.Compare(a.key, b.key) })
+	sortByKey(all, 0)
 	slices.SortFunc(timed, compareTimes)
 	v.rows, v.timed = byKey[V](), byTime[V]()
 	for _, k := range all {
@@ -135,6 +133,32 @@ func (v *View[V]) loadTrees() {
 	}
 	for _, r := range timed {
 		v.timed.Load(r)
+	}
+}
+
+type keyed[V any] struct {
+	word uint64 // eight bytes of the key, which save the sort a cache miss in each comparison
+	key  string
+	row  *Row[V]
+}
+
+// sortByKey sorts rows whose keys begin with the same `depth` bytes, if short ones are filled up with zeros.
+func sortByKey[V any](all []keyed[V], depth int) {
+	if len(all) < 64 || depth >= 64 {
+		slices.SortFunc(all, func(a, b keyed[V]) int { return strings.Compare(a.key, b.key) })
+		return
+	}
+	for i, k := range all {
+		var word [8]byte
+		copy(word[:], k.key[min(depth, len(k.key)):])
+		all[i].word = binary.BigEndian.Uint64(word[:])
+	}
+	slices.SortFunc(all, func(a, b keyed[V]) int { return cmp.Compare(a.word, b.word) })
+	for first, i := 0, 1; i <= len(all); i++ {
+		if i == len(all) || all[i].word != all[first].word {
+			sortByKey(all[first:i], depth+8)
+			first = i
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package latest
 import (
 	"fmt"
 	"iter"
+	"runtime"
 	"slices"
 	"sync/atomic"
 
@@ -99,16 +100,42 @@ func (s *State[V]) Get(key string) *Row[V] {
 
 // From visits the rows from a key on, in ascending order, until visit returns false.
 func (s *State[V]) From(key string, visit func(*Row[V]) bool) {
-	s.rows.Ascend(&Row[V]{Key: key}, visit)
+	inGroups(visit, func(add func(*Row[V]) bool) { s.rows.Ascend(&Row[V]{Key: key}, add) })
 }
 
 // Below visits the rows below a key, or all if that is "", in descending order.
 func (s *State[V]) Below(key string, visit func(*Row[V]) bool) {
-	if key == "" {
-		s.rows.Reverse(visit)
-		return
+	inGroups(visit, func(add func(*Row[V]) bool) {
+		if key == "" {
+			s.rows.Reverse(add)
+			return
+		}
+		s.rows.Descend(&Row[V]{Key: key}, func(r *Row[V]) bool { return r.Key == key || add(r) })
+	})
+}
+
+// inGroups visits the rows of a walk. They lie all over the heap, so it first reads a group of them in one short loop, in which
+// the processor waits for their cache lines together.
+func inGroups[V any](visit func(*Row[V]) bool, walk iter.Seq[*Row[V]]) {
+	group := make([]*Row[V], 0, 32)
+	flush := func() bool {
+		var read int64
+		for _, r := range group {
+			read += int64(len(r.Key)) + r.Due
+		}
+		runtime.KeepAlive(read)
+		return !slices.ContainsFunc(group, func(r *Row[V]) bool { return !visit(r) })
 	}
-	s.rows.Descend(&Row[V]{Key: key}, func(r *Row[V]) bool { return r.Key == key || visit(r) })
+	for r := range walk {
+		if len(group) == cap(group) {
+			if !flush() {
+				return
+			}
+			group = group[:0]
+		}
+		group = append(group, r)
+	}
+	flush()
 }
 
 // All yields the rows in the order of their keys.
