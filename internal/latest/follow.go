@@ -38,6 +38,7 @@ type follower[V any] struct {
 	rows, timed *btree.BTreeG[*Row[V]] // as last published, or nil
 	start       int64                  // the log start, below which rows were dropped
 	oldest      int64                  // no row has a lower offset
+	newest      int64                  // no row has a higher offset
 	changes     map[string]*Row[V]     // since then; nil for a deletion
 	changed     []string               // their keys in order, unless rows is nil
 	void        *atomic.Bool

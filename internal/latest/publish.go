@@ -21,18 +21,22 @@ func (v *View[V]) published(key string) (r *Row[V]) {
 
 // hasLater reports whether the record at an offset was applied, or a later one of its key.
 func (v *View[V]) hasLater(key string, offset int64) bool {
+	if deleted, found := v.deleted[key]; found && deleted >= offset {
+		return true
+	} else if offset > v.newest { // saves a search of the tree for each tombstone of a delivery
+		return false
+	}
 	r, changed := v.changes[key]
 	if !changed {
 		r = v.published(key)
 	}
-	deleted, found := v.deleted[key]
-	return r != nil && r.Offset >= offset || found && deleted >= offset
+	return r != nil && r.Offset >= offset
 }
 
 // apply makes a row the latest of its key. If `early` is true, an earlier record of the key may yet be committed.
 func (v *View[V]) apply(r *Row[V], early bool) {
 	if r.more != tombstone {
-		v.oldest = min(v.oldest, r.Offset)
+		v.oldest, v.newest = min(v.oldest, r.Offset), max(v.newest, r.Offset)
 		v.change(r.Key, r)
 		return
 	}
@@ -162,21 +166,35 @@ func sortByKey[V any](all []keyed[V], depth int) {
 	}
 }
 
+// changeTrees changes each tree in its own order, so that one search finds in the processor's cache what the last has read.
 func (v *View[V]) changeTrees() {
-	for _, key := range v.changed {
+	all := make([]keyed[V], len(v.changed))
+	for i, key := range v.changed {
+		all[i] = keyed[V]{key: key, row: v.changes[key]}
+	}
+	sortByKey(all, 0)
+	var removed, added []*Row[V]
+	for _, k := range all {
 		var old *Row[V]
-		r := v.changes[key]
-		if r == nil {
-			old, _ = v.rows.Delete(&Row[V]{Key: key})
+		if k.row == nil {
+			old, _ = v.rows.Delete(&Row[V]{Key: k.key})
 		} else {
-			old, _ = v.rows.Set(r)
+			old, _ = v.rows.Set(k.row)
 		}
 		if old != nil && old.Due != 0 {
-			v.timed.Delete(old)
+			removed = append(removed, old)
 		}
-		if r != nil && r.Due != 0 {
-			v.timed.Set(r)
+		if k.row != nil && k.row.Due != 0 {
+			added = append(added, k.row)
 		}
+	}
+	slices.SortFunc(removed, compareTimes)
+	slices.SortFunc(added, compareTimes)
+	for _, r := range removed {
+		v.timed.Delete(r)
+	}
+	for _, r := range added {
+		v.timed.Set(r)
 	}
 }
 
