@@ -298,7 +298,7 @@ func (o *eraseOptions) warnOfGroups(ctx context.Context, d *offsets.Dir, plans m
 	return unreadable
 }
 
-// sourcesFirst sorts the plans so that a record which moves on to a retry or a dead letter meanwhile is still found.
+// sourcesFirst sorts the plans so that a record which moves on to its target, a retry or a dead letter meanwhile is still found.
 func sourcesFirst(plans []erased) {
 	stages := map[string]int{}
 	for _, p := range plans {
@@ -314,6 +314,7 @@ func sourcesFirst(plans []erased) {
 			}
 		}
 	}
+	stages[erasure.JobsTopic] = -1
 	slices.SortStableFunc(plans, func(a, b erased) int { return cmp.Compare(stages[a.Topic], stages[b.Topic]) })
 }
 

@@ -133,7 +133,7 @@ func (h *handover) preview(ctx context.Context, network *network) (_ *plan, err 
 	if err == nil {
 		for _, t := range p.cluster.Topics {
 			h.warnOfExpired(dir, t)
-			err = errors.Join(err, h.warnOfKeyless(ctx, dir, t))
+			err = errors.Join(err, h.warnOfKeyless(ctx, dir, t), h.warnOfWaiting(ctx, dir, t))
 		}
 	}
 	return p, err
