@@ -400,3 +400,40 @@ func TestAJobIsEitherCancelledOrDelivered(t *testing.T) {
 	require.Len(t, delivered, int(kept.Load()))
 	require.Empty(t, n.ids())
 }
+
+func TestADamagedTopicIsReportedAndCanBeRepaired(t *testing.T) {
+	inBubble(t, func(ctx context.Context, t *testing.T, n *node) {
+		n.put(job("damaged", "a", time.Minute))
+		n.put(job("whole", "a", time.Minute))
+		_, err := n.log(schedule.Topic).Roll()
+		require.NoError(t, errors.Join(err, n.Node.Close()))
+		const path = "data/" + schedule.Topic + "-0/00000000000000000000.log"
+		data, err := n.disk.ReadFile(path)
+		require.NoError(t, err)
+		data[70] ^= 1
+		require.NoError(t, n.disk.WriteFile(path, data))
+
+		n = open(t, n.disk)
+		require.Empty(t, n.after(time.Hour, "a"), "the damaged record may have cancelled a job")
+		require.Contains(t, n.problems(), "no job is delivered")
+		require.ErrorIs(t, n.Put(ctx, job("x", "a", 0)), seglog.ErrCorrupt)
+		_, err = n.Dir().Repair(ctx, schedule.Topic, 0, seglog.RepairOptions{Apply: true})
+		require.NoError(t, err)
+		require.Equal(t, []string{"whole"}, n.after(time.Second, "a"))
+		require.NotContains(t, n.problems(), "no job is delivered")
+	})
+}
+
+func TestMoreUndeliverableJobsThanATransactionTakes(t *testing.T) {
+	inBubble(t, func(_ context.Context, t *testing.T, n *node) {
+		jobs := make([]schedule.Job, 20_000)
+		for i := range jobs {
+			jobs[i] = job(fmt.Sprint(i), "b", time.Second)
+		}
+		n.put(append(jobs, job("last", "a", time.Second))...)
+		require.NoError(t, n.Dir().DeletePartition("b", 0))
+		require.Equal(t, []string{"last"}, n.after(time.Second, "a"))
+		n.log("b")
+		require.Len(t, n.after(5*time.Second, "b"), len(jobs))
+	})
+}

@@ -25,6 +25,7 @@ type application struct {
 	copier    *txn.Producer
 	tx        *txn.Tx // the teller's transaction, which stays open from one round to the next
 	txRecord  *transaction
+	later     *later
 }
 
 // sender is an idempotent producer of one partition, with up to five batches whose answers it has not seen.
@@ -37,6 +38,7 @@ type sender struct {
 
 func newApplication(h *history) application {
 	a := application{follower: h.newReader("follower", true, topics...), positions: map[partition]read{}, holds: map[partition]*seglog.Hold{}}
+	a.later = &later{jobs: map[string]*laterJob{}}
 	a.auditor = h.newReader(auditor, true, ledger)
 	for _, name := range []string{producer, keyed} {
 		for _, p := range writesTo[name] {
@@ -58,6 +60,8 @@ func recordFor(w *write) seglog.Record {
 func (m *machine) resume() {
 	m.teller, m.copier, m.tx = nil, nil, nil
 	m.openQueue()
+	m.must(errorOf(m.node.Dir().EnsurePartition(reminders, 0)))
+	m.must(errorOf(m.node.Dir().EnsurePartition(sessions, 0)))
 	for _, p := range allPartitions {
 		log, err := m.node.Dir().EnsurePartition(p.topic, p.n)
 		m.must(err)
@@ -118,6 +122,8 @@ func (m *machine) work(operation func()) {
 	start(func(*rand.Rand) { _ = m.process() })
 	start(func(*rand.Rand) { m.follow() })
 	clients.Go(func() { _ = m.useQueue() })
+	start(m.useSchedule)
+	clients.Go(m.useTable)
 	operation()
 	clients.Wait()
 }
@@ -322,6 +328,7 @@ func (m *machine) drain() {
 	m.follow()
 	m.audit()
 	m.finishQueue()
+	m.finishLater()
 }
 
 func (m *machine) syncAll() {

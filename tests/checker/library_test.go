@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
+	"github.com/seglog/seglog/schedule"
 )
 
 // machine runs an application with an embedded node on a simulated disk and store.
@@ -94,7 +96,7 @@ func (m *machine) configure(o *embedded.Options) {
 		offloaded.Tiered, offloaded.LocalRetentionBytes = true, 3000
 	}
 	keyed.CleanupPolicy, keyed.MinCleanableDirtyRatio = seglog.CleanupCompact, 0.1
-	o.Dir.Log, o.Dir.Topics = base, map[string]seglog.Options{plain: limited, queued: expired, tiered: offloaded, compacted: keyed}
+	o.Dir.Log, o.Dir.Topics = base, map[string]seglog.Options{plain: limited, queued: expired, tiered: offloaded, compacted: keyed, sessions: keyed, schedule.Topic: keyed}
 	o.Dir.FS, o.Dir.Remote, o.Dir.Served, o.Dir.ManualMaintenance = m.disk, m.remote(), !m.alone, true
 	o.Dir.Journal, o.Dir.JournalBytes = m.random.IntN(2) == 0, 32<<10
 	o.Dir.Logger = slog.New(slog.DiscardHandler) // each fault causes warnings
@@ -116,7 +118,7 @@ func (m *machine) crash(left func(*crashfs.FS) *crashfs.FS) {
 		store = store.Clone()
 		next = left(disk)
 	})
-	at := disk.Ops() + 1 + m.random.IntN(120)
+	at := disk.Ops() + 1 + m.random.IntN(180)
 	disk.OnOp(func(op crashfs.Op) {
 		if op.N >= at {
 			cut()
@@ -188,10 +190,13 @@ func (m *machine) operations() []step {
 			return onLog(partition{ledger, 0}, func(l *seglog.Log) error { return errorOf(l.Pack(ctx, nil)) })
 		}),
 	}
+	if slices.Contains(dir.Topics(), schedule.Topic) {
+		steps = append(steps, call("reindex the jobs", func() error { return errorOf(dir.Reindex(ctx, schedule.Topic, 0, seglog.ReindexOptions{})) }))
+	}
 	if !m.storeAway.Load() {
 		random := rand.New(rand.NewPCG(m.random.Uint64(), 0))
 		steps = append(steps, call("erase an offset", func() error { return m.eraseOffset(dir, random) }),
-			call("erase a key", func() error { return m.eraseKey(dir, random) }))
+			call("erase a key", func() error { return m.eraseKey(dir, random) }), call("erase a job", m.eraseJob))
 	}
 	if m.storeAway.Load() || m.alone {
 		return steps
