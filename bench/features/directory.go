@@ -116,7 +116,7 @@ func directoryRows() []row {
 		}, copyData, 0},
 		{"`compact`", func(t *trial) {
 			dir := t.copyOfData()
-			t.leaves(t.keys, dir, logtool("compact", filepath.Join(dir, "t-0"), "--active"))
+			t.leaves(t.keys, dir, logtool("compact", filepath.Join(dir, "t-0"), "--active", "--force", "t"))
 		}, copyData, 0},
 		{"`pack`", func(t *trial) {
 			dir := t.copyOfData()

@@ -36,6 +36,37 @@ func TestAGlobOfTheShellCompactsNoEventLog(t *testing.T) {
 	}
 }
 
+func TestAGlobOfTheShellCompactsNoOnlyLog(t *testing.T) {
+	for name, write := range map[string]func(data string){
+		"history": func(data string) {
+			log := testkit.OpenLog(t, filepath.Join(data, "history"), seglog.Options{})
+			appendOldRecords(t, log)
+			require.NoError(t, log.Close())
+		},
+		"topic": func(data string) {
+			d := testkit.OpenDir(t, data, seglog.DirOptions{})
+			appendOldRecords(t, testkit.Create(t, d, "topic", 0))
+			require.NoError(t, d.Close())
+		},
+		"appended": func(data string) {
+			appends(t, "k:old\nk:new", filepath.Join(data, "appended-0"), "--create", "--key-delim", ":")
+		},
+	} {
+		data := t.TempDir()
+		write(data)
+		paths, err := filepath.Glob(filepath.Join(data, name+"*"))
+		require.NoError(t, err)
+		require.Len(t, paths, 1)
+		before := succeeds(t, "cat", paths[0])
+		got := run(t, "compact", paths[0], "--active")
+		require.Equal(t, 1, got.status, got.stderr)
+		require.Contains(t, got.stderr, "try: --force "+name+",")
+		require.Equal(t, before, succeeds(t, "cat", paths[0]))
+		succeeds(t, "compact", paths[0], "--active", "--force", name)
+		require.Less(t, len(succeeds(t, "cat", paths[0])), len(before))
+	}
+}
+
 func TestAnAlterDeletesNothingByALimitThatItDoesNotName(t *testing.T) {
 	const old, recent = `{"key":"k","value":"v","time":"2026-08-01T00:00:00Z"}`, `{"key":"k","value":"v"}`
 	for name, c := range map[string]struct {

@@ -22,7 +22,7 @@ func TestCompactKeepsRecordsWithoutKeys(t *testing.T) {
 	} {
 		require.Zero(t, runWithInput(t, "no key\nno key\n", "append", path, "--create").status)
 		require.Zero(t, runWithInput(t, "k:old\nk:new\n", "append", path, "--key-delim", ":").status)
-		succeeds(t, "compact", path, "--active", "--delete-retention", "0", "--force", "history")
+		succeeds(t, "compact", path, "--active", "--delete-retention", "0", "--force", "x,plain,history")
 		require.Regexp(t, "^(v\n)*no key\nno key\nnew\n$", succeeds(t, "cat", path))
 	}
 }
@@ -123,14 +123,14 @@ func TestSegmentFilesAreWrittenAgainAfterCompact(t *testing.T) {
 	dir := t.TempDir()
 	for _, base := range []int64{0, 4} {
 		writeSegmentFile(t, dir, base)
-		succeeds(t, "compact", dir, "--active")
+		succeeds(t, "compact", dir, "--active", "--force", filepath.Base(dir))
 		require.Equal(t, 1, strings.Count(succeeds(t, "cat", dir), "\n"))
 	}
 	writeSegmentFile(t, dir, 8)
-	succeeds(t, "compact", dir)
+	succeeds(t, "compact", dir, "--force", filepath.Base(dir))
 	writeSegmentFile(t, dir, 12)
 	require.NoError(t, os.Truncate(filepath.Join(dir, "00000000000000000012.log"), 70))
-	require.Equal(t, 3, run(t, "compact", dir, "--active").status)
+	require.Equal(t, 3, run(t, "compact", dir, "--active", "--force", filepath.Base(dir)).status)
 }
 
 func TestCatReportsOverlappingSegments(t *testing.T) {

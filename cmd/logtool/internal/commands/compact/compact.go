@@ -32,13 +32,13 @@ misses those deletions. --full compacts the whole log even if nothing is dirty.
 
 In a log directory, select topics with --topic. The cleaner checkpoint is updated, so a
 broker continues from there. A glob selects only topics whose policy is compact. Another
-topic is refused without --force TOPIC. So is a log that records no policy, unless it is the
-only PATH. The topic's own settings replace the defaults below.
+topic is refused without --force TOPIC. So is a log that records no policy, because it may be
+a program's log of events. The topic's own settings replace the defaults below.
 
 The command is safe to interrupt. It needs 24 bytes of memory per distinct key in the
 dirty part of the log; with less, it makes several passes.`,
 		Example: "  logtool compact orders-0 --dry-run\n  logtool compact orders-0 --delete-retention 36h\n" +
-			"  logtool compact orders-0 --active --delete-retention 0\n" +
+			"  logtool compact orders-0 --active --delete-retention 0 --force orders\n" +
 			"  logtool compact /var/lib/kafka/data --topic users",
 		GroupID:           app.GroupChange,
 		Args:              app.SomeArgs("DIR"),
@@ -111,11 +111,11 @@ func (o *compactOptions) skipUncompacted(s *logdir.Selection) {
 	}
 }
 
-// checkUnknownPolicies refuses a log that records no policy among several arguments, which may come from a glob that
-// the shell has expanded.
+// checkUnknownPolicies refuses a log that records no policy. Even a single argument may come from a glob that the shell
+// has expanded.
 func (o *compactOptions) checkUnknownPolicies(s *logdir.Selection) error {
 	for _, t := range s.Logs {
-		if len(s.Args) == 1 || t.Settings().PolicyKnown || o.Forces(t) {
+		if t.Settings().PolicyKnown || o.Forces(t) {
 			continue
 		}
 		reason := t.Path + " is not known to be compacted: compaction would leave only the last record of each key"
