@@ -179,8 +179,24 @@ func (l *Log) notifyHeld(by *TimestampOffset) {
 	} else if last := blocked.Load(); last == nil || last.by != *by || time.Since(last.at) >= condition.Renewal {
 		blocked.Store(&futureReport{*by, time.Now()})
 		lasts := func() bool { return blocked.Load() != nil && !l.closed() }
-		condition.BlockedRetention(l.logger(), l.files.Path, lasts, by.Offset, time.UnixMilli(by.Timestamp))
+		condition.BlockedRetention(l.logger(), l.files.Path, lasts, by.Offset, l.endOfSegmentAt(by.Offset), time.UnixMilli(by.Timestamp))
 	}
+}
+
+// endOfSegmentAt returns the offset after the segment that has an offset, in either tier, or 0 for the active one.
+func (l *Log) endOfSegmentAt(offset int64) int64 {
+	v := l.view.Load()
+	if offset < v.Set.First().Base() {
+		for s := range v.Remote.Between(offset, offset+1) {
+			return s.Next
+		}
+	}
+	for s := range v.Set.From(offset) {
+		if s.Base() > offset {
+			return s.Base()
+		}
+	}
+	return 0
 }
 
 // futureReport is the last report of notifyHeld.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/engine/properties"
 )
 
@@ -64,13 +65,18 @@ func AdviseOfPolicy(log *slog.Logger, path, message string, args ...any) {
 // timestamp in the future is younger than the minimum compaction lag until that time.
 func BlockedCompaction(log *slog.Logger, path string, lasts func() bool, from, offset int64, until time.Time) {
 	advisory(FutureTime, path, lasts).Raise(log, "a timestamp in the future blocks compaction", "from", from, "offset", offset, "until", until.UTC(),
-		"advice", "logtool compact --active --min-lag 0 compacts past it once")
+		"advice", "to compact past it once, run logtool compact "+fault.ShellWord(path)+" --active --min-lag 0")
 }
 
-// BlockedRetention reports that a record with a timestamp in the future keeps its segment and all later ones.
-func BlockedRetention(log *slog.Logger, path string, lasts func() bool, offset int64, until time.Time) {
+// BlockedRetention reports that a record with a timestamp in the future keeps its segment and all later ones. That
+// segment ends before the offset `next`, which is 0 for the active one.
+func BlockedRetention(log *slog.Logger, path string, lasts func() bool, offset, next int64, until time.Time) {
+	advice := "when its segment is sealed, this warning has the command that deletes it"
+	if next > 0 {
+		advice = fmt.Sprintf("to delete its segment with all its records, run logtool trim %s --before %d --yes", fault.ShellWord(path), next)
+	}
 	advisory(FutureTime, path+" retention", lasts).Raise(log, "a timestamp in the future blocks retention", "offset", offset, "until", until.UTC(),
-		"advice", "logtool trim deletes past it")
+		"advice", advice)
 }
 
 // SteppedClock reports that retention keeps records which have expired only by a step of the clock. All logs of a
