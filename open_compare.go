@@ -55,7 +55,7 @@ func (o *opening) examine() (err error) {
 	err = cmp.Or(err, o.refuseHoles())
 	last := len(o.found.Bases) - 1
 	closed := o.closedCleanly(o.files.OpenOne(o.found, last), o.clean)
-	if err == nil && !closed && (o.owner == nil || !o.owner.BrokerClosed()) {
+	if err == nil && !closed && (o.owner == nil || !o.files.BrokerClosed()) {
 		o.toRecover, err = o.recoverer().Plan(o.files.Open(o.found))
 	}
 	if err == nil && o.opts.CompactOnly {

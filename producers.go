@@ -144,6 +144,9 @@ func (l *Log) newProducers(entries []fs.DirEntry) error {
 		MaxTransactionTimeout: l.opts.TransactionMaxTimeout.Milliseconds(),
 	})
 	l.producers.Manager = m
+	if st := l.files.StateNow(); err == nil && l.files.HasManifest() && !l.files.Foreign() && l.files.HasOwnState() && !st.Producers {
+		err = m.DeleteSnapshotsUpTo(st.RecoveryPoint) // an earlier copy into the directory has left them
+	}
 	return err
 }
 

@@ -4,13 +4,17 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // syncTree is "rsync -a" without --delete.
@@ -175,4 +179,143 @@ func TestADeletedKeyDoesNotReturnWithASegmentInAGap(t *testing.T) {
 	testkit.CloseLog(t, l)
 	syncTree(t, l.Dir(), moved)
 	requireExtraSetAside(t, moved, want)
+}
+
+// afterRename calls a function once, after the first rename to a name with a suffix.
+type afterRename struct {
+	vfs.FS
+	suffix string
+	do     func()
+}
+
+func (a *afterRename) Rename(from, to string) error {
+	err := a.FS.Rename(from, to)
+	if do := a.do; do != nil && strings.HasSuffix(to, a.suffix) {
+		a.do = nil
+		do()
+	}
+	return err
+}
+
+// requireSameLog checks that a reader and a writer find in the copy what the original has.
+func requireSameLog(t *testing.T, path string, want []string, producers []seglog.ProducerInfo) {
+	for _, opts := range []seglog.Options{{ReadOnly: true}, {}, {}} {
+		l := testkit.OpenLog(t, path, opts)
+		got, err := l.Producers()
+		require.NoError(t, err)
+		require.Equal(t, producers, got)
+		require.Equal(t, want, testkit.Contents(t, l))
+		testkit.CloseLog(t, l)
+	}
+	report, err := seglog.Verify(t.Context(), path, seglog.VerifyOptions{})
+	require.NoError(t, err)
+	require.Zero(t, report.Damage, report.Problems)
+}
+
+func TestLeftoversOfAnEarlierPassChangeNoRecord(t *testing.T) {
+	type passes struct {
+		*seglog.Log
+		first func()              // makes the first pass
+		at    func(suffix string) // makes it after the next rename to such a name
+	}
+	compact := func(t *testing.T, l passes) {
+		putKeys(t, l.Log, "old", 6, 9)
+		putKeys(t, l.Log, "older", 6, 9)
+		l.at(".timeindex.swap")
+		testkit.Compact(t, l.Log, &seglog.CompactOptions{Active: true})
+	}
+	for name, change := range map[string]func(*testing.T, passes){
+		"a swap, and another compaction": func(t *testing.T, l passes) {
+			compact(t, l)
+			putKeys(t, l.Log, "new", 3, 9)
+			testkit.Compact(t, l.Log, &seglog.CompactOptions{Active: true, Full: true})
+		},
+		"a swap, and a truncation": func(t *testing.T, l passes) {
+			compact(t, l)
+			require.NoError(t, l.TruncateTo(8))
+			putKeys(t, l.Log, "new", 1, 9)
+		},
+		"the record of a truncation": func(t *testing.T, l passes) {
+			_, err := l.Append(slices.Repeat([]seglog.Record{testkit.KV("k", "old")}, 4), nil)
+			require.NoError(t, err)
+			l.at(layout.TailName)
+			require.NoError(t, l.TruncateTo(2))
+			putKeys(t, l.Log, "new", 3, 9)
+		},
+		"a snapshot with an open transaction": func(t *testing.T, l passes) {
+			open := &seglog.AppendOptions{Producer: &seglog.Producer{ID: 7, Transactional: true}}
+			_, err := l.Append(slices.Repeat([]seglog.Record{testkit.KV("k", "old")}, 4), open)
+			require.NoError(t, err)
+			testkit.Roll(t, l.Log)
+			testkit.WaitForRecoveryPoint(t, l.Log, 4)
+			l.first()
+			require.NoError(t, l.TruncateFullyAndStartAt(0))
+			putKeys(t, l.Log, "new", 6, 4)
+			testkit.WaitForRecoveryPoint(t, l.Log, 4)
+		},
+		"an empty segment inside a later one": func(t *testing.T, l passes) {
+			putKeys(t, l.Log, "old", 3, 9)
+			testkit.Roll(t, l.Log)
+			l.first()
+			require.NoError(t, l.TruncateTo(1))
+			putKeys(t, l.Log, "new", 7, 5)
+			testkit.WaitForRecoveryPoint(t, l.Log, 6)
+		},
+		"the journal's entries before a truncation": func(t *testing.T, l passes) {
+			putKeys(t, l.Log, "old", 5, 9)
+			l.first()
+			require.NoError(t, l.TruncateTo(2))
+			putKeys(t, l.Log, "a longer value", 2, 9)
+		},
+	} {
+		for _, killed := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", killed ", killed), func(t *testing.T) {
+				root, moved, fsys := t.TempDir(), t.TempDir(), &afterRename{FS: vfs.OS}
+				d := testkit.OpenDir(t, root, seglog.DirOptions{
+					FS: fsys, ManualMaintenance: true, Journal: true, JournalBytes: 1 << 20,
+					Log: seglog.Options{CleanupPolicy: seglog.CleanupCompact, SegmentIndexBytes: 1024},
+				})
+				l := passes{Log: testkit.Create(t, d, "q", 0), first: func() {
+					syncTree(t, root, moved)
+					testkit.Age(t, filepath.Join(moved, "q-0"), time.Minute)
+				}}
+				l.at = func(suffix string) { fsys.suffix, fsys.do = suffix, l.first }
+				change(t, l)
+				require.DirExists(t, filepath.Join(moved, "q-0"))
+				want := testkit.Contents(t, l.Log)
+				if !killed {
+					require.NoError(t, d.Close())
+				}
+				syncTree(t, root, moved)
+				requireSameLog(t, filepath.Join(moved, "q-0"), want, []seglog.ProducerInfo{})
+			})
+		}
+	}
+}
+
+func TestSegmentsAfterTheEndOfAKilledLogAreExtra(t *testing.T) {
+	for _, end := range []int64{2, 4, 6} {
+		moved := t.TempDir()
+		l := testkit.OpenLog(t, t.TempDir(), seglog.Options{})
+		putKeys(t, l, "old", 12, 4)
+		testkit.WaitForRecoveryPoint(t, l, 8)
+		syncTree(t, l.Dir(), moved)
+		testkit.Age(t, moved, time.Minute)
+		require.NoError(t, l.TruncateTo(1))
+		putKeys(t, l, "new", int(end-1), 9)
+		syncTree(t, l.Dir(), moved)
+		requireExtraSetAside(t, moved, testkit.Contents(t, l))
+	}
+}
+
+func TestTheCleanMarkerOfAnEarlierPassHidesNoTransaction(t *testing.T) {
+	root, moved := t.TempDir(), t.TempDir()
+	d := testkit.OpenDir(t, root, testkit.Manual)
+	testkit.Plain(t, testkit.Create(t, d, "q", 0), 1)
+	require.NoError(t, d.Close())
+	syncTree(t, root, moved)
+	l := testkit.Partition(t, testkit.OpenDir(t, root, testkit.Manual), "q", 0)
+	(&testkit.Producer{T: t, Log: l, ID: 7, Txn: true}).Send(2)
+	syncTree(t, root, moved)
+	require.EqualValues(t, 1, testkit.Stable(t, testkit.OpenLog(t, filepath.Join(moved, "q-0"), seglog.Options{ReadOnly: true})))
 }

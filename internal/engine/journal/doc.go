@@ -46,7 +46,8 @@
 //
 // A replay must not overwrite what another program has written since the crash. Version 0.1.0, which has no
 // journal, takes a file of this name for a leftover and removes it. A broker removes
-// seglog.untouched.deleted, without which no tag counts.
+// seglog.untouched.deleted, without which no tag counts. In a copy of the directory, an earlier pass of rsync may
+// have left a tag. It does not count if the log's state, its manifest or an intact batch contradicts its entries.
 //
 // # The record of a truncation
 //
@@ -74,7 +75,8 @@
 //
 // If the file exists, an open for writing repeats steps 4 and 5. So do logtool's commands repair and reindex
 // and, in a log directory, replay. Until then, readers see the log as it will be, and "logtool verify" warns
-// with truncation_pending.
+// with truncation_pending. The file is removed without effect if the log's state or a copied note of the durable end
+// shows that the truncation has ended: two passes of rsync can leave such a file.
 //
 // Kafka and releases before 0.7.0 remove a file of this name, so it is never replayed over their appends.
 // They find the old batch, the new one, or a torn one.

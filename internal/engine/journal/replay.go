@@ -189,8 +189,6 @@ func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) 
 	mode := os.O_RDWR
 	if countOnly {
 		mode = os.O_RDONLY
-	} else if err := checkpoint.RemoveDurableEndIfAhead(fsys, r.Dir); err != nil {
-		return err
 	}
 	f, err := fsys.OpenFile(filepath.Join(r.Dir, layout.LogName(t.segment)), mode, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -200,6 +198,16 @@ func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) 
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.position, b.position) })
+	switch unneeded := isUnneededInCopy(fsys, r.Dir, f, t, entries); {
+	case unneeded && countOnly:
+		return nil
+	case unneeded:
+		return f.Sync()
+	case !countOnly:
+		if err := checkpoint.RemoveDurableEndIfAhead(fsys, r.Dir); err != nil {
+			return err
+		}
+	}
 	present, end, stranded := make([]byte, maxUnawaited), entries[0].position, false
 	var lost []entry
 	for _, e := range entries {

@@ -103,6 +103,9 @@ func ReplayTail(fsys vfs.FS, dir string) error {
 	if header == nil {
 		return err
 	}
+	if hasOutdatedTail(fsys, dir) {
+		return RemoveTail(fsys, dir)
+	}
 	if err := t.replay(fsys, dir); err != nil {
 		return fmt.Errorf("complete an interrupted truncation: %w", err)
 	}
@@ -137,7 +140,7 @@ func (t Tail) replay(fsys vfs.FS, dir string) (err error) {
 // needs no lock.
 func ViewTail(fsys vfs.FS, dir string) (vfs.FS, error) {
 	t, header, err := readTail(fsys, dir)
-	if header == nil {
+	if header == nil || hasOutdatedTail(fsys, dir) {
 		return fsys, err
 	}
 	pending := func(dir string) bool {

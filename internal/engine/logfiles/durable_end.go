@@ -62,6 +62,9 @@ func (d *Dir) RemoveVoidEnd() error {
 	if !d.found.exists || d.found.binds {
 		return nil
 	}
+	if err := d.removeOutdatedSwap(); err != nil {
+		return err
+	}
 	d.found.exists = false
 	return checkpoint.RemoveDurableEnd(d.FS, d.Path)
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/manifest"
@@ -40,11 +41,12 @@ func (d *Dir) withoutExtra(s Segments) Segments {
 	if !d.recorded || d.Foreign() || len(s.Bases) < 2 {
 		return s
 	}
-	extra, doubtful := d.withinListed(s)
+	extra, doubtful, empty := d.withinListed(s)
 	extra = append(extra, d.withinLast(s)...)
 	if later := d.afterClose(s); len(extra) > 0 || len(later) > 0 && d.predatesClose(s, later) {
 		extra = slices.Concat(extra, doubtful, later)
 	}
+	extra = slices.Concat(extra, empty, d.predatingNote(s))
 	// The files must exist after the manifest was read, and no writer may have changed the log meanwhile.
 	if len(extra) == 0 || d.readOnly && !d.Still && (d.LockedElsewhere() || d.hasNewerState()) {
 		return s
@@ -66,8 +68,9 @@ func (d *Dir) withoutExtra(s Segments) Segments {
 }
 
 // withinListed returns the segments that begin inside a listed one, or in the gap that a compaction has left after
-// it. Those in `doubtful` may also be sources of the last swap that a crash has kept from being removed.
-func (d *Dir) withinListed(s Segments) (extra, doubtful []int64) {
+// it. Those in `doubtful` may also be sources of the last swap that a crash has kept from being removed. Those
+// in `empty` are no evidence against other segments, because a failed roll leaves them too.
+func (d *Dir) withinListed(s Segments) (extra, doubtful, empty []int64) {
 	m := d.Manifest()
 	listed := m.Segments
 	for _, base := range s.Bases {
@@ -92,7 +95,7 @@ func (d *Dir) withinListed(s Segments) (extra, doubtful []int64) {
 			if d.hasBytes(s, base) {
 				extra = append(extra, base)
 			} else {
-				doubtful = append(doubtful, base)
+				empty = append(empty, base)
 			}
 		case base >= d.State.FirstDirty && !m.OnlySwapped(offset): // it may be a lost segment that was put back
 		case d.mayBeSwapping(base) || !d.hasBytes(s, base):
@@ -101,7 +104,7 @@ func (d *Dir) withinListed(s Segments) (extra, doubtful []int64) {
 			extra = append(extra, base)
 		}
 	}
-	return extra, doubtful
+	return extra, doubtful, empty
 }
 
 // mayBeSwapping reports whether the last rewrite has changed an offset, and no clean close has followed. Recovery
@@ -159,9 +162,11 @@ func (d *Dir) afterClose(s Segments) []int64 {
 
 // predatesClose reports whether the segments in `later` cannot continue the closed log. They do continue it if the
 // state is an older version, or if a broker has had the log in another directory. Then they were written after the
-// segment that was the last one. A copy may have lost those times, but a broker also saves a snapshot at each roll.
+// segment that was the last one. A copy may have lost those times, but a broker also saves a snapshot at each roll,
+// rolls at the log end, and removes the note of the durable end.
 func (d *Dir) predatesClose(s Segments, later []int64) bool {
-	if has, err := d.has(layout.SnapshotName(later[len(later)-1])); !d.noBrokerSince && (has || err != nil) {
+	afterGap := later[0] > d.State.Clean.EndOffset
+	if has, err := d.has(layout.SnapshotName(later[len(later)-1])); (has || err != nil) && !d.noBrokerSince && !d.found.exists && !afterGap {
 		return false
 	}
 	last, err := d.infoOf(s, d.State.Clean.Segment)
@@ -169,7 +174,40 @@ func (d *Dir) predatesClose(s Segments, later []int64) bool {
 		return false
 	}
 	next, err := d.infoOf(s, later[0])
-	return err == nil && next.Size() > 0 && next.ModTime().Before(last.ModTime())
+	return err == nil && (next.Size() > 0 || afterGap) && next.ModTime().Before(last.ModTime())
+}
+
+// timeSlack covers the file systems and archives that round a file's time down.
+const timeSlack = 2 * time.Second
+
+// predatingNote returns the segments that follow the last recorded one in the copy of a log that was not closed, but
+// were written before the note of the durable end. A segment that continues the log is written after it.
+func (d *Dir) predatingNote(s Segments) (extra []int64) {
+	if !d.IsCopyOfOpenLog() || d.NotedByFile() {
+		return nil
+	}
+	note := d.found.note
+	i, found := slices.BinarySearch(s.Bases, max(note.Segment, d.Manifest().End()))
+	if !found {
+		return nil
+	}
+	last, err := d.infoOf(s, s.Bases[i])
+	if err != nil {
+		return nil
+	}
+	for _, base := range s.Bases[i+1:] {
+		info, err := d.infoOf(s, base)
+		if err != nil || !info.ModTime().Before(last.ModTime()) || info.ModTime().Add(timeSlack).UnixNano() >= note.Time {
+			return extra
+		}
+		if info.Size() == 0 && len(extra) == 0 { // the file may have been prepared long before its roll
+			if end, err := d.EndOf(s, i); err != nil || end == base {
+				continue
+			}
+		}
+		extra = append(extra, base)
+	}
+	return extra
 }
 
 func (d *Dir) hasBytes(s Segments, base int64) bool {

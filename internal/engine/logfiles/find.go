@@ -37,7 +37,7 @@ func (d *Dir) Find(known []int64, despiteDamage bool) (Found, error) {
 	}
 	found := Found{Entries: listing.Entries, Exact: listing.Exact}
 	if listing.Exact {
-		files := d.listOf(listing.Entries)
+		files := d.withoutOutdatedSwap(d.listOf(listing.Entries))
 		v, err := decide(files, d.covered)
 		if err != nil && despiteDamage && !errors.Is(err, fs.ErrNotExist) {
 			v, err = Verdict{keep: files.Live, Remove: append(v.Remove, v.rename...)}, nil

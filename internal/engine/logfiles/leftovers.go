@@ -338,7 +338,7 @@ func (d *Dir) Plan() (Verdict, error) {
 	if err != nil {
 		return Verdict{}, err
 	}
-	v, err := decide(found, d.covered)
+	v, err := decide(d.withoutOutdatedSwap(found), d.covered)
 	if err != nil {
 		return Verdict{}, fmt.Errorf("check files left by a crash: %w", err)
 	}

@@ -106,6 +106,9 @@ func (d *Dir) markNoBrokerSince() error {
 // BrokerClosed reports whether this is a partition of a broker that was shut
 // down properly.
 func (d *Dir) BrokerClosed() bool {
+	if d.IsCopyOfOpenLog() { // an earlier copy into the directory may have left the marker
+		return false
+	}
 	if d.Host != nil && !d.readOnly {
 		return d.Host.BrokerClosed()
 	}

@@ -106,9 +106,17 @@ func (e *DurableEnd) IsOutdatedCopy(fsys vfs.FS, dir string, state State) bool {
 	return state.Clean != nil && e.Directory != vfs.BirthID(fsys, dir)
 }
 
+// CopiedNote returns the note of the log in dir if that was written in another directory, or nil.
+func CopiedNote(fsys vfs.FS, dir string) *DurableEnd {
+	if e, _ := ReadDurableEnd(fsys, dir); e != nil && e.Directory != vfs.BirthID(fsys, dir) { // a file that cannot be read shows nothing
+		return e
+	}
+	return nil
+}
+
 // HasOutdatedCopy reports whether the log in dir has a note that IsOutdatedCopy.
 func HasOutdatedCopy(fsys vfs.FS, dir string) bool {
-	e, _ := ReadDurableEnd(fsys, dir) // a file that cannot be read shows nothing
+	e := CopiedNote(fsys, dir)
 	if e == nil {
 		return false
 	}

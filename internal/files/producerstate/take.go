@@ -179,6 +179,17 @@ func (m *Manager) DeleteSnapshots(offsets ...int64) error {
 	return m.removeSnapshots(func(o int64) bool { return slices.Contains(offsets, o) })
 }
 
+// DeleteSnapshotsUpTo durably removes the snapshots at or below an offset that have a producer.
+func (m *Manager) DeleteSnapshotsUpTo(offset int64) error {
+	return m.removeDurably(func(o int64) bool {
+		if o > offset {
+			return false
+		}
+		entries, _ := ReadFile(m.opts.FS, filepath.Join(m.dir, layout.SnapshotName(o))) // a reload reports the error
+		return len(entries) > 0
+	})
+}
+
 // removeDurably calls removeSnapshots and fsyncs the directory. It also fsyncs for a file that was
 // already gone, since that removal may not be durable.
 func (m *Manager) removeDurably(drop func(offset int64) bool) error {
