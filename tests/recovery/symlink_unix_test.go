@@ -97,7 +97,7 @@ func TestADirFollowsSymlinksToPartitions(t *testing.T) {
 	d = testkit.OpenDir(t, data, testkit.Manual)
 	require.NoError(t, d.Maintain(t.Context()))
 	require.Empty(t, d.Leftovers())
-	require.Empty(t, testkit.Names(t, moved))
+	require.NotEmpty(t, testkit.Names(t, moved), "the target of the link stays")
 }
 
 func TestADirRefusesASymlinkToAPartitionOfARunningBroker(t *testing.T) {
