@@ -255,6 +255,7 @@ func (d *Dir) start(given DirOptions) error {
 	if err := d.warnOfMissingPartitions(); err != nil {
 		return err
 	}
+	d.warnOfDeletedFolders()
 	if err := d.forgetDeleted(); err != nil {
 		return err
 	}

@@ -26,7 +26,8 @@ import (
 // directory. Maintenance removes that directory after DirOptions.Log.FileDeleteDelay
 // (file.delete.delay.ms). A partition that was set aside, or whose directory is absent, can be
 // deleted too. The offsets that consumer groups have committed for the partition in this Dir are removed.
-// If the directory or a segment is a symbolic link, its target stays, and is logged.
+// If the directory or a segment is a symbolic link, its target stays, and is logged. If a copy of the directory
+// comes back, it does not open, and is one of [Dir.Leftovers].
 func (d *Dir) DeletePartition(topic string, n int32) error {
 	if err := d.delete(topic, []int32{n}); err != nil {
 		return fmt.Errorf("delete partition %.300s-%d: %w", topic, n, err)
@@ -131,7 +132,7 @@ func (d *Dir) deleteLost(topic string, numbers []int32) error {
 	d.mu.revision++ // PartitionCounts may have changed
 	d.mu.Unlock()
 	d.report(forgetOffsets, d.deletions.Deleted(topic, numbers))
-	return d.forget(parts)
+	return errors.Join(d.recordRemoved(parts, nil), d.forget(parts))
 }
 
 func (d *Dir) deleteLocked(topic string, parts []*partition) error {
@@ -189,6 +190,10 @@ func (p *partition) renameLocked() (PartitionInfo, error) {
 // finishDeletion makes the renames durable, and removes all that refers to the partitions.
 func (d *Dir) finishDeletion(topic string, parts []*partition, leftovers []PartitionInfo) error {
 	err := d.opts.FS.SyncDir(d.path)
+	var recordErr error
+	if err == nil {
+		recordErr = d.recordRemoved(parts, leftovers)
+	}
 	d.report(forgetOffsets, d.deletions.Deleted(topic, numbersOf(parts)))
 	for _, p := range slices.Backward(parts) {
 		d.drop(p)
@@ -202,7 +207,7 @@ func (d *Dir) finishDeletion(topic string, parts []*partition, leftovers []Parti
 		d.maintenance.removals.AddDir(d.opts.Log.FileDeleteDelay, d.file(leftover.Name))
 	}
 	// Kafka rewrites the checkpoints now too.
-	return errors.Join(err, d.forget(parts))
+	return errors.Join(err, recordErr, d.forget(parts))
 }
 
 // forgetDeleted removes the checkpoints' lines of the partitions whose deletion a crash has interrupted. It must

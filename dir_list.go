@@ -35,7 +35,8 @@ const (
 	// PartitionStray is a partition that a broker marked as stray, because it belongs to no known
 	// topic.
 	PartitionStray
-	// PartitionUnknown is a directory whose name is not a valid partition name, or that has only files of other kinds.
+	// PartitionUnknown is a directory whose name is not a valid partition name, that has only files of other kinds,
+	// or that has come back after its partition was deleted.
 	PartitionUnknown
 )
 
@@ -68,7 +69,7 @@ type PartitionInfo struct {
 	State PartitionState
 	// Open is true if this Dir has the partition's log open.
 	Open bool
-	// Err is the reason why the partition was set aside, or why its name is invalid.
+	// Err is the reason why the partition was set aside, or why the directory is no partition.
 	Err error
 }
 

@@ -481,7 +481,7 @@ func (d *Dir) create(topic string, numbers []int32, opts *CreateOptions) ([]*par
 	}
 	parts, err := d.register(topic, numbers, id)
 	if err == nil {
-		err = d.clearNames(topic, parts)
+		err = d.clearNames(topic, parts, id)
 	}
 	if err != nil {
 		for _, p := range parts {
@@ -547,15 +547,15 @@ func (d *Dir) add(p *partition, ignoresCase bool) error {
 
 // clearNames ensures that new partitions inherit nothing from earlier partitions with their names. It may
 // wait for a shipment, so all partitions must still be in phaseAbsent.
-func (d *Dir) clearNames(topic string, parts []*partition) error {
+func (d *Dir) clearNames(topic string, parts []*partition, id [16]byte) error {
 	for _, p := range parts {
 		if _, err := d.opts.FS.Stat(p.path); err == nil {
-			return fmt.Errorf("%w: directory %s", ErrPartitionExists, p.path)
+			return cmp.Or(logfiles.RefuseDeleted(d.opts.FS, p.path), fmt.Errorf("%w: directory %s", ErrPartitionExists, p.path))
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	if err := d.roster.Flush(); err != nil { // the file may still have the ids of deleted partitions
+	if err := d.roster.BeforeCreation(namesOf(parts), id); err != nil {
 		return err
 	}
 	// Old checkpoint lines would be applied to the new partitions after a crash.

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/dir/roster"
+	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -188,6 +189,28 @@ func (d dirHooks) RecordLost(partitions map[layout.Dir][16]byte) error {
 func (d *Dir) recordCreated(parts []*partition, id [16]byte) error {
 	opened := slices.DeleteFunc(slices.Clone(parts), func(p *partition) bool { return p.phase.Load() != phaseLive || p.log.Load() == nil })
 	return d.roster.RecordCreated(namesOf(opened), id)
+}
+
+// recordRemoved records which logs were deleted. A lost partition has no leftover.
+func (d *Dir) recordRemoved(parts []*partition, leftovers []PartitionInfo) error {
+	renamed := map[roster.Name]string{}
+	for _, p := range parts {
+		renamed[p.name()] = ""
+	}
+	for _, l := range leftovers {
+		renamed[roster.Name{Topic: l.Topic, N: l.Partition}] = l.Name
+	}
+	return d.roster.RecordRemoved(renamed)
+}
+
+// warnOfDeletedFolders reports the folders of deleted partitions that have come back, until they are moved away.
+func (d *Dir) warnOfDeletedFolders() {
+	for _, l := range d.Leftovers() {
+		if deleted, ok := errors.AsType[*logfiles.DeletedError](l.Err); ok {
+			c := condition.Condition{Cause: condition.Logged, Subject: l.Name, Lasts: func() bool { return d.exists(deleted.Path) }}
+			c.Raise(d.logger(), "the folder of a deleted partition is back, and is not used", "folder", l.Name, "advice", deleted.Advice())
+		}
+	}
 }
 
 func (tp topicPartition) name() roster.Name { return roster.Name{Topic: tp.topic, N: tp.partition} }

@@ -110,6 +110,7 @@ type VerifyReport = verify.VerifyReport
 //	missing_start        the first local segments are gone, and no removal is recorded
 //	segment_replaced     a sealed segment is another version than the manifest records
 //	segment_extra        the log has removed the segment, or never had it
+//	partition_deleted    the log directory has deleted this partition
 //	manifest_lost        seglog.manifest is absent, damaged or older than the log (Warning)
 //	store_conflict       the log was found to differ from its copy in the remote store
 //	offloaded            segments are only in the remote store, and were not checked (Note)

@@ -39,7 +39,7 @@ import (
 //
 // If it finds synced records damaged or missing, and no remote store has them, Open changes nothing and
 // returns a *CorruptionError or a *MissingEndError. Use [Recover] or [Repair] then. Open also refuses to create a
-// partition that its log directory has lost.
+// partition that its log directory has lost, and to open a copy of one that it has deleted.
 //
 // If dir is named like a partition of one of Kafka's internal topics, CleanupDelete (the zero value)
 // selects Kafka's policy for that topic. For example, retention deletes nothing from
@@ -88,6 +88,11 @@ func (l *Log) open() (opened *Log, err error) {
 			vfs.OnShortage(opened, func(l *Log, s vfs.Shortage) { l.giveUpFiles(s.MaySync) })
 		}
 	}()
+	if l.owner == nil || l.opts.ReadOnly { // the roster decides for a Dir that writes
+		if err := logfiles.RefuseDeleted(l.opts.FS, l.files.Path); err != nil {
+			return nil, err
+		}
+	}
 	if l.owner == nil {
 		l.files.Ships = backup.Ships(l.opts.FS, l.files.Path)
 	}

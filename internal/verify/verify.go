@@ -138,7 +138,11 @@ func (v *verification) run(path string) error {
 	}
 	if info.IsDir() {
 		v.dir = logfiles.Located(v.opts.FS, path)
-		err = v.directory()
+		if deleted := logfiles.RefuseDeleted(v.opts.FS, v.dir); deleted != nil {
+			err = v.fileProblem(Damage, "partition_deleted", "", "%v", deleted)
+		} else {
+			err = v.directory()
+		}
 	} else {
 		v.dir = logfiles.Located(v.opts.FS, filepath.Dir(path))
 		err = v.file(filepath.Base(path))

@@ -41,6 +41,9 @@ func (r *Roster) Load(found Found) (err error) {
 	if err != nil {
 		return err
 	}
+	if _, err := partitionlist.ReadDeletedLogs(r.fsys, r.path); err != nil { // the listing may have deleted partitions
+		return err
+	}
 	r.list.ReadOnly = r.readOnly
 	r.found = len(r.list.Names()) > 0
 	r.brokers = found.Brokers && (!r.readsOwnDirectory() || brokermeta.HadBroker(r.fsys, r.path))

@@ -3,7 +3,9 @@ package roster
 import (
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/refetch"
@@ -38,9 +40,6 @@ func (r *Roster) record(names []string, to func(name string, e partitionlist.Ent
 func (r *Roster) recordAs(state partitionlist.State, names []string) error {
 	return r.record(names, func(string, partitionlist.Entry) partitionlist.Entry { return partitionlist.Entry{State: state} })
 }
-
-// Flush writes the entries that a full disk has delayed.
-func (r *Roster) Flush() error { return r.list.Flush() }
 
 // created returns the entry of a new partition, whose name had the entry e.
 func created(e partitionlist.Entry, id [16]byte, replaces bool) partitionlist.Entry {
@@ -94,6 +93,45 @@ func (r *Roster) RecordDeleted(parts []Name) (undo func(kept []Name), err error)
 		}
 		return e
 	})
+}
+
+// RecordRemoved completes RecordDeleted, once the partitions' directories are durably gone. `renamed` has their new
+// names, or "" for one that was lost. From now on, such a directory is refused if it comes back.
+func (r *Roster) RecordRemoved(renamed map[Name]string) error {
+	var logs []partitionlist.Log
+	for p, folder := range renamed {
+		id, ofTopic := r.Get(p).TopicID, true
+		if folder != "" {
+			if own, isTopics := logfiles.Identify(r.fsys, r.file(folder)); own != noID {
+				id, ofTopic = own, isTopics
+			}
+		}
+		if id != noID && !(ofTopic && r.brokers) {
+			logs = append(logs, partitionlist.Log{Name: p.String(), ID: id})
+		}
+	}
+	slices.SortFunc(logs, func(a, b partitionlist.Log) int { return strings.Compare(a.Name, b.Name) })
+	r.deleting.Lock()
+	defer r.deleting.Unlock()
+	if err := partitionlist.AddDeletedLogs(r.fsys, r.path, logs); !vfs.IsNoSpace(err) {
+		return err
+	}
+	return nil
+}
+
+// BeforeCreation must precede the creation of partitions, so that a crash does not leave directories which look like
+// those of deleted ones.
+func (r *Roster) BeforeCreation(parts []Name, topicID [16]byte) error {
+	if err := r.list.Flush(); err != nil || topicID == noID { // a full disk may have delayed some entries
+		return err
+	}
+	logs := make([]partitionlist.Log, len(parts))
+	for i, p := range parts {
+		logs[i] = partitionlist.Log{Name: p.String(), ID: topicID}
+	}
+	r.deleting.Lock()
+	defer r.deleting.Unlock()
+	return partitionlist.DropDeletedLogs(r.fsys, r.path, logs)
 }
 
 // Deleted returns the deleted partitions whose names are not in use again.

@@ -12,7 +12,8 @@
 // The same holds for a directory that is there, but has no segment. In the target of "logtool copy", a partition is lost
 // if it is lost in the source. If the source gets it back, it must be given up in the target before the next copy.
 //
-// A partition also stays offline if its directory is that of another topic, or has come back after its deletion.
+// A partition also stays offline if its directory is that of another topic, or was deleted while it was absent from a
+// directory that ships. The directory of any other deleted partition is no partition; see logfiles.FolderParser.
 //
 //   - load.go compares the directory with the list when the directory is opened.
 //   - check.go decides whether one partition may open.
@@ -26,6 +27,7 @@ import (
 	"fmt"
 	"iter"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 
 	"github.com/seglog/seglog/internal/files/layout"
@@ -97,7 +99,8 @@ type Roster struct {
 	brokers bool
 	found   bool // the list had entries when the directory was opened
 
-	needed atomic.Int64 // how many deleted partitions Prune has had to keep
+	deleting sync.Mutex   // held while seglog.deleted-logs is changed
+	needed   atomic.Int64 // how many deleted partitions Prune has had to keep
 }
 
 // New does no I/O. If readOnly is true, changes stay in memory.

@@ -18,26 +18,59 @@ var ErrOtherFolder = errors.New("it is named like a partition, but has only file
 
 // FolderParser returns a function like layout.ParseDir for the folders of one listing of a log directory. The function
 // returns ErrOtherFolder for a folder that has only files of other kinds, unless the log directory has recorded a
-// partition of that name. A folder that is empty or unreadable counts as a partition.
+// partition of that name. A folder that is empty or unreadable counts as a partition. For the folder of a deleted
+// partition it returns a *DeletedError, unless package roster keeps that partition offline.
 func FolderParser(fsys vfs.FS, root string) func(folder string) (layout.Dir, error) {
-	list := sync.OnceValues(func() (*partitionlist.List, error) { return partitionlist.Read(fsys, root) })
-	return func(folder string) (layout.Dir, error) {
-		name, err := layout.ParseDir(folder)
-		if err != nil || name.State != layout.Live || layout.ReservedDir(folder) {
-			return name, err
+	return newFolders(fsys, root).parse
+}
+
+// folders judges the folders of a log directory. It reads each of that directory's files at most once.
+type folders struct {
+	fsys     vfs.FS
+	root     string
+	list     func() (*partitionlist.List, error)
+	deleted  func() (partitionlist.DeletedLogs, error)
+	existing func() map[string][][16]byte // the distinct ids of each topic in the list
+}
+
+func newFolders(fsys vfs.FS, root string) *folders {
+	f := &folders{fsys: fsys, root: root}
+	f.list = sync.OnceValues(func() (*partitionlist.List, error) { return partitionlist.Read(fsys, root) })
+	f.deleted = sync.OnceValues(func() (partitionlist.DeletedLogs, error) { return partitionlist.ReadDeletedLogs(fsys, root) })
+	f.existing = sync.OnceValue(func() map[string][][16]byte {
+		ids := map[string][][16]byte{}
+		list, _ := f.list()
+		for _, folder := range list.Names() {
+			name, err := layout.ParseDir(folder)
+			if e := list.Get(folder); err == nil && e.Exists() && !slices.Contains(ids[name.Topic], e.TopicID) {
+				ids[name.Topic] = append(ids[name.Topic], e.TopicID)
+			}
 		}
-		listed, err := list()
-		if err != nil {
-			return name, nil // opening the log directory for writing reports the error
-		}
-		if state := listed.Get(folder).State; state != partitionlist.Unlisted && state != partitionlist.Gone {
-			return name, nil
-		}
-		if !HasOnlyOtherFiles(fsys, filepath.Join(root, folder)) || isCheckpointed(fsys, root, name) {
-			return name, nil
-		}
-		return layout.Dir{}, ErrOtherFolder
+		return ids
+	})
+	return f
+}
+
+func (f *folders) parse(folder string) (layout.Dir, error) {
+	name, err := layout.ParseDir(folder)
+	if err != nil || name.State != layout.Live || layout.ReservedDir(folder) {
+		return name, err
 	}
+	list, err := f.list()
+	if err != nil {
+		return name, nil // opening the log directory for writing reports the error
+	}
+	state := list.Get(folder).State
+	if state != partitionlist.Unlisted && state != partitionlist.Gone && state != partitionlist.Deleted {
+		return name, nil
+	}
+	if err := f.refuseDeleted(folder); err != nil {
+		return layout.Dir{}, err
+	}
+	if state == partitionlist.Deleted || !HasOnlyOtherFiles(f.fsys, filepath.Join(f.root, folder)) || isCheckpointed(f.fsys, f.root, name) {
+		return name, nil
+	}
+	return layout.Dir{}, ErrOtherFolder
 }
 
 // HasOnlyOtherFiles reports whether a folder has no file of a log, and has another file.

@@ -47,6 +47,7 @@ var AddedFiles = []Added{
 	{"seglog.journal.run_logtool_replay", InDir, "journal", false, false, "A directory: the [journal](../../../internal/engine/journal/doc.go)."},
 	{"*-2147483647-*.checkpoint.part", InLog, "journal", false, false, "Empty. It [ties](../../../internal/engine/journal/doc.go) the journal's entries to a segment."},
 	{"seglog.partitions", InDir, "Dir", false, false, "The [partitions](../../../internal/files/partitionlist/doc.go) that must exist, and the deleted ones."},
+	{"seglog.deleted-logs", InDir, "Dir", false, true, "The [identities of deleted partitions](../../../internal/files/partitionlist/doc.go), to refuse a folder that comes back."},
 	{"seglog.deleted-partitions", InDir, "Dir", true, false, "The [deletions](../../../internal/files/deletions/doc.go) whose offsets must still go."},
 	{"seglog.topics", InDir, "Dir", true, false, "The [stored settings](../../../internal/files/topicfile/doc.go) of topics."},
 	{"seglog.scrub", InDir, "Dir", false, true, "The [scrub's](../../../internal/engine/scrub/doc.go) progress and findings."},

@@ -52,4 +52,21 @@
 // nanoseconds since 1970. A one-time backup drops its copy of an unlisted partition only if all of this
 // holds: the last point is not newer than that time, that point did not leave the partition out, and another
 // log continues it.
+//
+// # The file seglog.deleted-logs
+//
+// A folder whose name is listed as deleted may be the deleted partition, which a copy has brought back. But a crash
+// may also have interrupted the deletion or a new creation, or a broker or a single Log may have created the folder.
+// Since 0.11.0, this file tells the first case from the others.
+//
+// Its first line is "version 1". Each other line has a name, which may recur, a space and 16 hex digits: the XOR of the two
+// halves of the topic id or, without one, the origin of the log; see package manifest. A damaged line matches no folder.
+//
+// A line is added when the rename of the partition's folder is durable. It is dropped before the partition is created
+// again with that topic id, and by "logtool repair --force". The file is replaced atomically, and keeps the last 4,096
+// lines, or all of the last deletion. It gets no line on a full disk, and no topic id in a broker's directory, because a
+// broker creates a missing partition again with its id.
+//
+// A folder that matches a line is not part of the log directory, unless seglog.partitions is absent, or lists its
+// name as existing or lost.
 package partitionlist

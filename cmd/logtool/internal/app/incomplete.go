@@ -63,6 +63,8 @@ func (a *App) LookForLosses(dir string) {
 		log.Close()
 	} else if errors.Is(err, logfiles.ErrEmptied) {
 		a.findings.add(err.Error(), false)
+	} else if deleted, ok := errors.AsType[*logfiles.DeletedError](err); ok {
+		a.Incomplete("%s: %v", dir, deleted)
 	}
 }
 

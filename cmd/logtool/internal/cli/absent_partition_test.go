@@ -81,6 +81,7 @@ func TestTheOriginalOfARecreatedTopicIsNotRepaired(t *testing.T) {
 	require.NoError(t, os.Rename(partition, away))
 	succeeds(t, "topics", "delete", data, "orders", "--yes")
 	require.NoError(t, os.Rename(away, partition))
+	succeeds(t, "repair", partition, "--force", "orders", "--yes")
 	succeeds(t, "verify", data)
 	require.Equal(t, 2, countRecords(t, data, "orders"))
 }

@@ -22,7 +22,9 @@ const journalPending = "a crash has left this journal, and it may have records t
 
 func (c *check) subdirectory(name string, parse func(folder string) (layout.Dir, error)) {
 	p, err := parse(name)
-	switch {
+	switch deleted, isDeleted := errors.AsType[*logfiles.DeletedError](err); {
+	case isDeleted:
+		c.add(seglog.Damage, "partition_deleted", name, deleted.MoveCommand()+"  # "+deleted.HowToKeep(), logfiles.DeletedProblem)
 	case name == brokermeta.DirName:
 		c.metadataLog()
 		c.files(name)

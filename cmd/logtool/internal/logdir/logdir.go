@@ -46,7 +46,8 @@ type Dir struct {
 	settingsErr func() error                         // read once
 	groups      func() *topicconfig.Groups
 
-	offline map[string]error // see Offline
+	offline map[string]error         // see Offline
+	deleted []*logfiles.DeletedError // the folders in Others that belong to deleted partitions
 }
 
 // otherDir is a directory that holds no live partition.
@@ -92,6 +93,9 @@ func (d *Dir) add(e fs.DirEntry, parse func(folder string) (layout.Dir, error)) 
 		}
 	case err != nil: // not a partition
 		d.Others = append(d.Others, otherDir{e.Name(), "unknown"})
+		if deleted, ok := errors.AsType[*logfiles.DeletedError](err); ok {
+			d.deleted = append(d.deleted, deleted)
+		}
 	case name.State == layout.Live:
 		d.Partitions = append(d.Partitions, name)
 	default:

@@ -196,11 +196,32 @@ func (d *Dir) describe(missing []layout.Dir) string {
 	return fmt.Sprintf("%s lacks partitions of its topics: %s", d.Path, names.String())
 }
 
-// leaveOut gives the run exit status 3 if any of the wanted partitions is missing.
+// leaveOut gives the run exit status 3 if any of the wanted partitions is missing, or is back after its deletion.
 func (d *Dir) leaveOut(wanted func(layout.Dir) bool) {
+	for _, deleted := range d.deleted {
+		if p, _ := layout.ParseDir(filepath.Base(deleted.Path)); wanted(p) {
+			leaveOutDeleted(d.App, deleted)
+		}
+	}
 	if missing := d.missingAmong(wanted); len(missing) > 0 {
 		d.App.Incomplete("%s; to see what you can do, run logtool repair %s", d.describe(missing), typed.ShellWord(d.PartitionPath(missing[0])))
 	}
+}
+
+func leaveOutDeleted(a *app.App, deleted *logfiles.DeletedError) {
+	a.Incomplete("%s is left out: %v", deleted.Path, deleted)
+}
+
+// deletedError returns an error if the target is the folder of a deleted partition.
+func (t Target) deletedError() *logfiles.DeletedError {
+	if t.Home != nil {
+		for _, deleted := range t.Home.deleted {
+			if filepath.Base(deleted.Path) == t.Name() {
+				return deleted
+			}
+		}
+	}
+	return nil
 }
 
 // Cover gives the run exit status 3 if the named directories lack a partition of a wanted topic. Select does that itself.

@@ -97,6 +97,9 @@ func (s *Selection) find(topics []string) (*Selection, error) {
 	if err != nil {
 		return nil, err
 	}
+	if paths, err = s.withoutLeftovers(paths); err != nil {
+		return nil, err
+	}
 	for _, path := range paths {
 		if err := s.add(path, len(paths) > 1); err != nil {
 			return nil, err
@@ -121,6 +124,23 @@ func (s *Selection) find(topics []string) (*Selection, error) {
 		return s, err
 	}
 	return s, RefreshBrokers(a, s.Logs)
+}
+
+// withoutLeftovers drops the renamed directories of deleted partitions, which a glob such as data/orders-* matches too,
+// unless all arguments ask for such directories.
+func (s *Selection) withoutLeftovers(paths []string) ([]string, error) {
+	if !slices.ContainsFunc(s.Args, func(arg string) bool { return !strings.HasSuffix(filepath.Base(arg), "-delete") }) {
+		return paths, nil
+	}
+	matched := len(paths)
+	paths = slices.DeleteFunc(paths, func(path string) bool {
+		name, err := layout.ParseDir(filepath.Base(path))
+		return err == nil && name.State == layout.Deleted && !kafka.IsURL(path)
+	})
+	if len(paths) == 0 && matched > 0 {
+		return nil, app.NotFoundf("%s matches only deleted partitions", s)
+	}
+	return paths, nil
 }
 
 func compareDirs(a, b layout.Dir) int {
@@ -154,7 +174,14 @@ func (s *Selection) add(path string, several bool) error {
 	}
 	switch d := At(s.App, path); {
 	case d == nil:
-		s.Logs = append(s.Logs, TargetAt(s.App, path))
+		t := TargetAt(s.App, path)
+		if deleted := t.deletedError(); deleted == nil {
+			s.Logs = append(s.Logs, t)
+		} else if several {
+			leaveOutDeleted(s.App, deleted)
+		} else {
+			return fmt.Errorf("%s: %w", path, deleted)
+		}
 	case !slices.Contains(s.Dirs, d):
 		s.Dirs = append(s.Dirs, d)
 		for _, p := range d.Partitions {

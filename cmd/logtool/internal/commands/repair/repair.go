@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
@@ -44,7 +45,8 @@ It first fetches what is intact in the store or one-time backup that --remote na
 running server uses its own store by default.
 
 To give up a partition whose directory is lost, name that directory. It is created again,
-empty, and its groups and transactions are reset.
+empty, and its groups and transactions are reset. To take back the directory of a deleted
+partition, name it, and add --force TOPIC.
 
 If "logtool serve" holds the directory, the server does the work. It takes a damaged
 partition offline meanwhile, also without --yes. All other partitions stay available.`,
@@ -77,6 +79,9 @@ type repairOptions struct {
 func (o *repairOptions) run(ctx context.Context, args []string) error {
 	o.apply = (o.apply || o.Yes) && !o.DryRun
 	o.DryRun = !o.apply
+	if err := o.takeBack(args); err != nil {
+		return err
+	}
 	s, err := logdir.SelectToRepair(o.app, args, o.topics)
 	if err == nil {
 		if len(o.topics) == 0 && !slices.ContainsFunc(s.Dirs, (*logdir.Dir).IsServed) {
@@ -125,6 +130,26 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 		o.app.Suggest(o.commandForAll(s))
 	}
 	return app.Hint(err, o.commandForAll(s))
+}
+
+// takeBack accepts the folders of deleted partitions that both an argument and --force name.
+func (o *repairOptions) takeBack(args []string) error {
+	for _, path := range args {
+		t := logdir.TargetAt(o.app, path)
+		if !o.apply || t.Home == nil || !o.Forces(t) {
+			continue
+		}
+		taken, err := logfiles.TakeBack(o.app.FS, t.Home.PartitionPath(t.Dir))
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+		if taken {
+			o.app.Warnf("%s is a partition again; its topic's settings and its groups' offsets were deleted, so set retention.ms "+
+				"with logtool topics alter before a server applies its default", path)
+			logdir.Forget(o.app)
+		}
+	}
+	return nil
 }
 
 // command returns the command that does what a dry run has shown for args, which are quoted for a shell.
