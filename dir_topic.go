@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/internal/engine/condition"
+	"github.com/seglog/seglog/internal/engine/erasure"
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/engine/topicconfig"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -295,6 +296,8 @@ func (d topicOwner) CheckChange(topic string, before, now Options) error {
 		return properties.RefuseTiersOff()
 	case now.MaxBytes > 0 && before.MaxBytes == 0 && brokermeta.IsInternal(topic): // its coordinator would stop at the limit
 		return &OptionError{Field: properties.MaxBytes, Value: fmt.Sprint(now.MaxBytes), Want: "no limit for an internal topic"}
+	case topic == erasure.JobsTopic && now.CleanupPolicy.Deletes() && !before.CleanupPolicy.Deletes() && d.hasTopic(topic):
+		return &OptionError{Field: "cleanup.policy", Value: now.CleanupPolicy.String(), Want: "compact, because retention would delete jobs that wait"}
 	}
 	return nil
 }

@@ -148,6 +148,11 @@ func (s *Scheduler) List(ctx context.Context) iter.Seq2[Job, error] {
 				yield(Job{}, err)
 				return false
 			}
+			if now := w.state.Load(); now != nil { // the search for a record that is gone reads its whole batch
+				if r = now.Get(r.Key); r == nil {
+					return true
+				}
+			}
 			j, err := read(w.log, r)
 			if err == errGone {
 				var waiting bool

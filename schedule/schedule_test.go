@@ -19,6 +19,7 @@ import (
 	"github.com/seglog/seglog/embedded"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/schedule"
+	"github.com/seglog/seglog/table"
 )
 
 // The sleeps of these tests are in a bubble.
@@ -435,5 +436,19 @@ func TestMoreUndeliverableJobsThanATransactionTakes(t *testing.T) {
 		require.Equal(t, []string{"last"}, n.after(time.Second, "a"))
 		n.log("b")
 		require.Len(t, n.after(5*time.Second, "b"), len(jobs))
+	})
+}
+
+func TestNeitherATableNorRetentionRemovesJobs(t *testing.T) {
+	inBubble(t, func(ctx context.Context, t *testing.T, n *node) {
+		for i := range 100 {
+			n.put(job(fmt.Sprint(i), "a", time.Duration(1+i)*time.Second))
+		}
+		watcher, err := table.Open(ctx, n.log(schedule.Topic), table.JSON[int](), nil)
+		require.NoError(t, err)
+		defer watcher.Close()
+		require.ErrorIs(t, n.Dir().UpdateTopicSettings(schedule.Topic, map[string]string{"cleanup.policy": "compact,delete"}), seglog.ErrOption)
+		require.ErrorIs(t, n.Dir().UpdateTopicSettings(schedule.Topic, nil, "cleanup.policy", "retention.ms"), seglog.ErrOption)
+		require.Len(t, n.after(2*time.Minute, "a"), 100)
 	})
 }

@@ -25,9 +25,11 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"path/filepath"
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/erasure"
 	"github.com/seglog/seglog/internal/latest"
 )
 
@@ -134,7 +136,8 @@ func Open[V any](ctx context.Context, log *seglog.Log, codec Codec[V], opts *Opt
 		Interval: cmp.Or(opts.Interval, 100*time.Millisecond), OnChange: t.watching.note,
 		Logger: cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)).With("log", log.Dir()),
 	}
-	if !opts.Passive && codec.Encode != nil && !log.Hooks().Replicated() {
+	hasJobs := filepath.Base(log.Dir()) == erasure.JobsTopic+"-0" // their scheduler acts on their times
+	if !opts.Passive && !hasJobs && codec.Encode != nil && !log.Hooks().Replicated() {
 		o.OnDue, o.MaxDue = expire[V], expiredAtOnce
 	}
 	t.view, err = latest.Open(ctx, log, o)

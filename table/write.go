@@ -88,23 +88,24 @@ func (t *Table[V]) Create(ctx context.Context, key string, value V, expiry ...Ex
 	return t.PutIf(ctx, key, seglog.NoOffset, value, expiry...)
 }
 
-// PutIf is Put for a key that still has the offset `was`, from an Entry or from an earlier write. With seglog.NoOffset it
+// PutIf is Put for a key that still has the offset `was`, from an Entry or from an earlier put. With seglog.NoOffset it
 // is Create. If the key has changed, the error is a *seglog.ConflictError.
 func (t *Table[V]) PutIf(ctx context.Context, key string, was int64, value V, expiry ...Expiry) (offset int64, err error) {
-	r, err := t.record(key, value, expiry)
-	if err != nil {
-		return -1, err
-	}
-	return t.writeIf(ctx, key, was, r)
+	return t.writeIf(ctx, key, was, func() (seglog.Record, error) { return t.record(key, value, expiry) })
 }
 
 // DeleteIf is Delete with the condition of PutIf.
 func (t *Table[V]) DeleteIf(ctx context.Context, key string, was int64) (offset int64, err error) {
-	return t.writeIf(ctx, key, was, tombstone(key))
+	return t.writeIf(ctx, key, was, func() (seglog.Record, error) { return tombstone(key), nil })
 }
 
-func (t *Table[V]) writeIf(ctx context.Context, key string, was int64, r seglog.Record) (int64, error) {
+// writeIf makes the record in each attempt, so that a time to live does not pass while the call waits for a transaction.
+func (t *Table[V]) writeIf(ctx context.Context, key string, was int64, record func() (seglog.Record, error)) (int64, error) {
 	return t.view.Change(ctx, func(reads *latest.Reads[V]) ([]seglog.Record, error) {
+		r, err := record()
+		if err != nil {
+			return nil, err
+		}
 		actual := seglog.NoOffset
 		if row := reads.Get(key); isLive(row) {
 			actual = row.Offset

@@ -304,3 +304,16 @@ func TestAForwardStepOfTheClockExpiresNothingEarly(t *testing.T) {
 		require.True(t, isDeleted(t, l, "a"))
 	})
 }
+
+func TestATimeToLiveBeginsAfterTheWaitForATransaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := simulated(t, seglog.Options{})
+		tab := open(t, l, nil)
+		inTransaction(t, l, 1, "lock", "theirs")
+		require.NoError(t, tab.CatchUp(t.Context()))
+		time.AfterFunc(time.Minute, func() { (&testkit.Producer{T: t, Log: l, ID: 1, Txn: true}).End(seglog.Abort) })
+		_, err := tab.Create(t.Context(), "lock", "ours", table.TTL(time.Second))
+		require.NoError(t, err)
+		require.Equal(t, map[string]string{"lock": "ours"}, contents(t, tab))
+	})
+}

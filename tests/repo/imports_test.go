@@ -113,7 +113,7 @@ var allowedImports = map[string][]string{
 	"internal/dir/roster":       {"internal/engine/condition", "internal/engine/logfiles", "internal/engine/journal", "internal/engine/scrub", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/partitionlist", "internal/store/backup", "internal/store/refetch", "internal/store/tier", "internal/vfs"},
 	"internal/dir/checkpoints":  {"internal/engine/logfiles", "internal/files/checkpoint", "internal/files/layout", "internal/vfs"},
 	"internal/store/shipment":   {"internal/base/fault", "internal/base/waiting", "internal/engine/condition", "internal/engine/epochs", "internal/engine/logfiles", "internal/engine/reading", "internal/engine/rewound", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/producerstate", "internal/store/backup", "internal/store/tier", "internal/vfs", "segment"},
-	"table":                     {"", "internal/latest"},
+	"table":                     {"", "internal/engine/erasure", "internal/latest"},
 	"internal/latest":           {"", "record", "internal/base/bound", "internal/base/wallclock", "internal/engine/condition"},
 	"internal/engine/revisions": {"internal/base/crc32c", "internal/base/fault", "internal/engine/rewound", "internal/files/checkpoint", "internal/engine/segmentset", "internal/files/manifest", "record", "segment"},
 
