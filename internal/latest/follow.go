@@ -249,7 +249,7 @@ func (v *View[V]) applyBatch(b record.Batch, it *record.Iterator, from int64, ea
 		case r.Key == nil:
 			return &DecodeError{Offset: r.Offset, Err: errNoKey}
 		case r.Offset >= v.read.offset || !v.hasLater(string(r.Key), r.Offset):
-			v.apply(v.decode(r), early)
+			v.apply(v.rowOf(r), early)
 			v.read.offset = max(v.read.offset, r.Offset+1)
 		}
 	}
@@ -271,7 +271,7 @@ func (v *View[V]) keepBatch(b record.Batch, it *record.Iterator) error {
 		case r.Key == nil:
 			t.keyless = &DecodeError{Offset: r.Offset, Err: errNoKey}
 		default:
-			t.rows.Set(v.decode(r))
+			t.rows.Set(v.decode(v.rowOf(r)))
 		}
 	}
 	return nil
@@ -306,22 +306,34 @@ func (v *View[V]) endTransaction(b record.Batch, it *record.Iterator) error {
 	return nil
 }
 
-func (v *View[V]) decode(r *seglog.Record) *Row[V] {
+// rowOf returns the row of a record, whose value is not decoded yet.
+func (v *View[V]) rowOf(r *seglog.Record) *Row[V] {
 	row := &Row[V]{Key: string(r.Key), Offset: r.Offset}
 	if r.Value == nil {
 		row.more = tombstone
 		return row
 	}
 	var m more
-	if v.opts.Decode != nil {
-		m.encoded = bytes.Clone(r.Value)
-		row.Value, m.err = v.opts.Decode(m.encoded)
-	}
 	if len(r.Headers) > 0 {
 		row.readTime(r, &m)
 	}
-	if m.err != nil || v.opts.Snapshot != "" {
-		row.more = &more{m.encoded, m.badDue, m.err}
+	if v.opts.Decode != nil {
+		row.more = &more{bytes.Clone(r.Value), m.badDue, m.err, true}
+	} else if m.err != nil {
+		row.more = &more{badDue: m.badDue, err: m.err}
+	}
+	return row
+}
+
+// decode completes a row that no State has yet, and returns it.
+func (v *View[V]) decode(row *Row[V]) *Row[V] {
+	if m := row.more; m != nil && m.undecoded {
+		var err error
+		row.Value, err = v.opts.Decode(m.encoded)
+		m.undecoded, m.err = false, cmp.Or(m.err, err)
+		if m.err == nil && v.opts.Snapshot == "" {
+			row.more = nil
+		}
 	}
 	return row
 }

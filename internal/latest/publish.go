@@ -1,6 +1,7 @@
 package latest
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"math"
@@ -36,6 +37,9 @@ func (v *View[V]) hasLater(key string, offset int64) bool {
 // apply makes a row the latest of its key. If `early` is true, an earlier record of the key may yet be committed.
 func (v *View[V]) apply(r *Row[V], early bool) {
 	if r.more != tombstone {
+		if v.rows != nil { // loadTrees decodes only the latest value of a key
+			v.decode(r)
+		}
 		v.oldest, v.newest = min(v.oldest, r.Offset), max(v.newest, r.Offset)
 		v.change(r.Key, r)
 		return
@@ -122,19 +126,24 @@ func (v *View[V]) publish(lowerings int64) {
 // loadTrees builds the trees of a view that has read its log from the start. Sorting is faster than inserting.
 func (v *View[V]) loadTrees() {
 	all := make([]keyed[V], 0, len(v.changes))
-	var timed []*Row[V]
 	for key, r := range v.changes {
 		all = append(all, keyed[V]{key: key, row: r})
-		if r.Due != 0 {
+	}
+	sortByKey(all, 0)
+	v.rows, v.timed = byKey[V](), byTime[V]()
+	var timed []*Row[V]
+	for i, k := range all {
+		r := k.row
+		if r.more != nil && r.more.undecoded { // a copy puts the rows into memory in the order in which a scan reads them
+			r = &Row[V]{Key: strings.Clone(r.Key), Offset: r.Offset, Due: r.Due, delay: r.delay, more: r.more}
+			r.more.encoded = bytes.Clone(r.more.encoded)
+			v.changes[r.Key], all[i] = v.decode(r), keyed[V]{}
+		}
+		if v.rows.Load(r); r.Due != 0 {
 			timed = append(timed, r)
 		}
 	}
-	sortByKey(all, 0)
 	slices.SortFunc(timed, compareTimes)
-	v.rows, v.timed = byKey[V](), byTime[V]()
-	for _, k := range all {
-		v.rows.Load(k.row)
-	}
 	for _, r := range timed {
 		v.timed.Load(r)
 	}

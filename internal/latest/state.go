@@ -24,9 +24,10 @@ type Row[V any] struct {
 }
 
 type more struct {
-	encoded []byte
-	badDue  []byte // the value of a malformed header
-	err     error
+	encoded   []byte
+	badDue    []byte // the value of a malformed header
+	err       error
+	undecoded bool
 }
 
 // tombstone marks the rows of deletions, which no State has.
