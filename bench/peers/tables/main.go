@@ -3,7 +3,7 @@
 // Command tables measures a table beside a Go map, bbolt and NATS' key-value store, and jobs for later and keys that expire
 // beside those of NATS. docs/reference/benchmarks.md#tables-and-jobs-for-later has the method and the figures.
 //
-//	go run ./tables [-dir DIR] [-rounds 3] [-keys 1000000] [-only REGEXP]
+//	go run ./tables [-dir DIR] [-rounds 3] [-keys 1000000] [-jobs 100000] [-only REGEXP]
 package main
 
 import (
@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"regexp"
 	"runtime"
 	"slices"
@@ -20,12 +21,16 @@ import (
 )
 
 func main() {
+	if i, isTrial := os.LookupEnv(trialVariable); isTrial {
+		runTrial(i)
+	}
 	dir := flag.String("dir", os.TempDir(), "a directory on the disk to measure")
 	rounds := flag.Int("rounds", 3, "rounds, in which the stores take turns")
-	keys := flag.Int("keys", 1_000_000, "keys in a table, and jobs that wait; at least 1000")
+	keys := flag.Int("keys", 1_000_000, "keys in a table")
+	jobs := flag.Int("jobs", 100_000, "jobs, and keys that expire; NATS needs many minutes for a million")
 	only := flag.String("only", "", "run only the trials whose names match, such as 'keys/seglog' or 'jobs/'")
 	flag.Parse()
-	if err := run(os.Stdout, *dir, *rounds, *keys, *only); err != nil {
+	if err := run(os.Stdout, *dir, *rounds, *keys, *jobs, *only); err != nil {
 		fmt.Fprintln(os.Stderr, "tables:", err)
 		os.Exit(1)
 	}
@@ -39,17 +44,52 @@ type trial struct {
 	do          func(dir string, n int, report reporter) error
 }
 
+var trials = slices.Concat(keyTrials, timeTrials)
+
+// trialVariable gives a process the index of its trial, its size and its directory. Each trial has a process of its own,
+// because a closed store can leave objects in the heap for a while.
+const trialVariable = "TABLES_TRIAL"
+
+// runTrial prints a line for each figure, and exits.
+func runTrial(arguments string) {
+	var i, n int
+	var dir string
+	_, err := fmt.Sscanf(arguments, "%d %d %q", &i, &n, &dir)
+	if err == nil {
+		err = trials[i].do(dir, n, func(row string, value float64) { fmt.Printf("%q %g\n", row, value) })
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	os.Exit(0)
+}
+
+func startTrial(i, n int, dir string, report reporter) error {
+	cmd := exec.Command("/proc/self/exe")
+	cmd.Env, cmd.Stderr = append(os.Environ(), fmt.Sprintf("%s=%d %d %q", trialVariable, i, n, dir)), os.Stderr
+	out, err := cmd.Output()
+	for line := range strings.Lines(string(out)) {
+		var row string
+		var value float64
+		_, bad := fmt.Sscanf(line, "%q %g", &row, &value)
+		err = errors.Join(err, bad)
+		report(row, value)
+	}
+	return err
+}
+
 type reporter func(row string, value float64)
 
-func run(out io.Writer, parent string, rounds, keys int, only string) error {
+func run(out io.Writer, parent string, rounds, keys, jobs int, only string) error {
 	selected, err := regexp.Compile(only)
-	if err != nil || rounds < 1 || keys < 1000 {
-		return errors.Join(err, errors.New("want a regular expression, at least 1 round and 1000 keys"))
+	if err != nil || rounds < 1 || min(keys, jobs) < 1000 {
+		return errors.Join(err, errors.New("want a regular expression, at least 1 round and 1000 keys and jobs"))
 	}
 	var rows []string
 	values := map[[2]string][]float64{}
 	for range rounds {
-		for _, t := range slices.Concat(keyTrials, timeTrials) {
+		for i, t := range trials {
 			if !selected.MatchString(t.work + "/" + t.store) {
 				continue
 			}
@@ -57,7 +97,11 @@ func run(out io.Writer, parent string, rounds, keys int, only string) error {
 			if err != nil {
 				return err
 			}
-			err = t.do(dir, keys, func(row string, value float64) {
+			n := jobs
+			if t.work == "keys" {
+				n = keys
+			}
+			err = startTrial(i, n, dir, func(row string, value float64) {
 				if !slices.Contains(rows, row) {
 					rows = append(rows, row)
 				}
