@@ -120,6 +120,9 @@ func (d *Dir) watchDisk(h *backup.Heartbeat) {
 			return nil
 		}
 		defer d.working.Done()
+		if err := vfs.WatchOf(d.opts.FS).Hung(); err != nil { // the test of the disk writes only one file
+			return err
+		}
 		if named, err := d.lock.Named(); err == nil && !named {
 			return fmt.Errorf("%w: %s or its lock file was deleted or moved", ErrMoved, d.path)
 		}

@@ -147,6 +147,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	d := &Dir{path: filepath.Clean(path), opts: opts, places: newPositionCache(opts.LookupBytes, opts.MaxOpenSegments), brokerEpoch: -1}
 	d.mu.partitions, d.mu.perTopic, d.mu.perFolded = map[topicPartition]*partition{}, map[string]int{}, map[string]int{}
 	d.conditions.Checked = isChecked
+	d.reportHangs()
 	d.groups.Moved, d.groups.SetIdle = d.groupMoved, d.setIdleGroups
 	d.groups.Idle = func() map[string]int64 { return d.topics.IdleGroups() }
 	vfs.OnShortage(d, func(d *Dir, s vfs.Shortage) { d.open.Relieve(s) })

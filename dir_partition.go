@@ -120,6 +120,11 @@ func (d *Dir) foundPartition(tp topicPartition) *partition {
 // any other error, the next call tries to open the log again. To recover a log that returns
 // ErrFailed, close the log and call Partition again.
 func (d *Dir) Partition(topic string, n int32) (*Log, error) {
+	return give(d.Hooks().Partition(topic, n))
+}
+
+// Partition is Dir.Partition for seglog's own code; see RefuseGiven.
+func (d dirHooks) Partition(topic string, n int32) (*Log, error) {
 	p, err := d.partition(topicPartition{topic, n})
 	if err == nil {
 		var l *Log
@@ -439,6 +444,11 @@ type CreateOptions struct {
 //
 // It refuses one of [Dir.LostPartitions], because its offsets would be used again.
 func (d *Dir) CreatePartition(topic string, n int32, opts *CreateOptions) (*Log, error) {
+	return give(d.Hooks().CreatePartition(topic, n, opts))
+}
+
+// CreatePartition is Dir.CreatePartition for seglog's own code; see RefuseGiven.
+func (d dirHooks) CreatePartition(topic string, n int32, opts *CreateOptions) (*Log, error) {
 	parts, err := d.create(topic, []int32{n}, opts)
 	if err != nil {
 		return nil, fmt.Errorf("create partition %.300s-%d: %w", topic, n, err)

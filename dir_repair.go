@@ -79,6 +79,9 @@ func (p *partition) whileOffline(ctx context.Context, what changes, work func() 
 	if p.hasCoordinator() {
 		return fmt.Errorf("%s cannot be taken offline, because a coordinator keeps its content in memory: stop the server, or close the directory, first", p.topicPartition)
 	}
+	if err := p.mayClose(ctx); err != nil {
+		return err
+	}
 	if p.unlisted {
 		if what != changesRecords {
 			return work()
@@ -380,6 +383,14 @@ func (d *Dir) healthReports(advisory bool) (all []HealthProblem) {
 		}
 	}
 	return all
+}
+
+// reportHangs raises a problem while a sync or a write hangs, if the file system is watched.
+func (d *Dir) reportHangs() {
+	if w := vfs.WatchOf(d.opts.FS); w != nil {
+		hung, log := condition.Condition{Cause: condition.HungDisk, Level: slog.LevelError, Lasts: func() bool { return w.Hung() != nil }}, d.logger()
+		w.OnHang(func() { hung.Raise(log, "the disk hangs: a sync or a write has not returned", "limit", w.HungAfter) })
+	}
 }
 
 // ReportingLogger returns a logger that writes to log, which may be nil, and whose warnings and errors

@@ -47,7 +47,7 @@ func (d *Dir) Erase(ctx context.Context, partitions []PartitionInfo, opts *Erase
 			var log *Log
 			err := waiting.Err(ctx)
 			if err == nil {
-				log, err = d.Partition(p.Topic, p.Partition)
+				log, err = d.Hooks().Partition(p.Topic, p.Partition)
 			}
 			result.Partitions[i].Err = err
 			if err == nil {

@@ -56,6 +56,7 @@ type Log struct {
 	owner dirServices              // nil for a standalone log
 	opts  Options                  // the options at open time; settings() returns the current options
 	live  *atomic.Pointer[Options] // in a Dir: the current options of the topic
+	given atomic.Bool              // a Dir has returned the log to the program
 
 	// Each part is declared in the file that owns it.
 	visible                    // offsets.go

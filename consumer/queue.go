@@ -89,10 +89,7 @@ func (q Queue) DeadLetterTopic() string { return q.Topic + "." + q.Group + ".dea
 // Stop the queue before you reset or delete its group. While it runs, that fails with offsetslog.ErrAssigned.
 func (q Queue) Run(ctx context.Context, dir *seglog.Dir, store Coordinator, work func(context.Context, Job) error) error {
 	r := &queueRun{Queue: q, dir: dir, work: work, finished: make(chan struct{}, 1), created: make(chan struct{}, 1)}
-	if err := r.run(ctx, store); err != nil {
-		return fmt.Errorf("queue %.249s: %w", q.Topic, err)
-	}
-	return nil
+	return q.failure(r.run(ctx, store))
 }
 
 const (
@@ -126,7 +123,7 @@ func (r *queueRun) complete() error {
 	return nil
 }
 
-// runningQueues has a key for each Run under way. Two would both do every job.
+// runningQueues has the *queueRun of each Run under way. Two would both do every job.
 var runningQueues sync.Map
 
 // queueRun is one call of Run. One goroutine polls, the workers take the jobs that are due, and one goroutine commits.
@@ -157,7 +154,7 @@ func (r *queueRun) run(outer context.Context, store Coordinator) (err error) {
 		return err
 	}
 	key := [2]any{r.dir, r.DeadLetterTopic()}
-	if _, taken := runningQueues.LoadOrStore(key, nil); taken {
+	if _, taken := runningQueues.LoadOrStore(key, r); taken {
 		return fmt.Errorf("%w: the queue is running already; raise Workers instead", ErrConcurrent)
 	}
 	defer runningQueues.Delete(key)

@@ -12,8 +12,8 @@
 // It uses the presets for applications, such as [seglog.AppDirOptions]. Records and committed offsets are
 // kept for ever, and a new group starts at the first record.
 //
-// To serve the directory to Kafka clients, pass a [seglog.Dir] to
-// [github.com/seglog/seglog/server.New] instead. A server opens the groups and transactions itself.
+// Package operate adds health, metrics and logtool's commands. To serve the directory to Kafka clients, pass the Node
+// to [github.com/seglog/seglog/server.NewOn].
 package embedded
 
 import (
@@ -25,6 +25,8 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/consumer"
+	"github.com/seglog/seglog/internal/broker/catalog"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/schedule"
 	"github.com/seglog/seglog/txn"
@@ -62,9 +64,13 @@ func Open(path string, configure ...func(*Options)) (*Node, error) {
 	if opts.Dir.Logger == nil {
 		opts.Dir.Logger = slog.New(warnings(defaultHandler))
 	}
+	opts.Dir.FS = vfs.Watched(opts.Dir.FS)
 	dir, err := seglog.OpenDir(path, opts.Dir)
 	if err != nil {
 		return nil, err
+	}
+	if opts.Groups.Topics == nil { // for a server that may come
+		opts.Groups.Topics = catalog.New(dir)
 	}
 	groups, err := offsetslog.Open(dir, opts.Groups)
 	if err != nil {

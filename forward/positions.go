@@ -9,7 +9,7 @@ import (
 )
 
 func (s *source) Positions(context.Context) (mirror.Log, error) {
-	log, err := s.dir.Partition(mirror.StateTopic, 0)
+	log, err := s.dir.Hooks().Partition(mirror.StateTopic, 0)
 	if errors.Is(err, seglog.ErrNoPartition) {
 		return nil, nil
 	}

@@ -95,7 +95,7 @@ func (s *source) listLocked() {
 		}
 		tp := offsetslog.TopicPartition{Topic: info.Topic, Partition: info.Partition}
 		in := s.dir.Incarnation(tp.Topic, tp.Partition)
-		log, err := s.dir.Partition(tp.Topic, tp.Partition)
+		log, err := s.dir.Hooks().Partition(tp.Topic, tp.Partition)
 		if errors.Is(err, seglog.ErrNoPartition) || s.dir.Incarnation(tp.Topic, tp.Partition).Serial != in.Serial {
 			continue // the revision has changed, so the next scan lists the partition again
 		}

@@ -53,7 +53,7 @@ func (s *Store) hasUnsetEpoch(group string, c Commit) bool {
 	if c.LeaderEpoch != 0 || s.dir.Incarnation(c.Topic, c.Partition).Serial == 0 {
 		return false
 	}
-	log, err := s.dir.Partition(c.Topic, c.Partition)
+	log, err := s.dir.Hooks().Partition(c.Topic, c.Partition)
 	if err != nil || log.LeaderEpoch() == 0 || log.LeaderEpochAt(c.Offset-1) <= 0 {
 		return false
 	}

@@ -30,6 +30,11 @@ func (s *Store) timesOf(group string) ConsumerTimes {
 	var own ConsumerTimes
 	if s.opts.GroupTimes != nil {
 		own = s.opts.GroupTimes(group)
+	} else if later := s.groupTimes.Load(); later != nil {
+		own = (*later)(group)
 	}
 	return s.opts.TimesWith(own)
 }
+
+// SetGroupTimes stands in for an Options.GroupTimes that is nil.
+func (s storeHooks) SetGroupTimes(times func(group string) ConsumerTimes) { s.groupTimes.Store(&times) }

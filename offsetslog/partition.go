@@ -292,9 +292,9 @@ func (p *partition) writable() (*seglog.Log, error) {
 	if dir == nil {
 		return nil, errReadOnly
 	}
-	log, err := dir.CreatePartition(Topic, p.n, &seglog.CreateOptions{TopicID: p.store.opts.TopicID})
+	log, err := dir.Hooks().CreatePartition(Topic, p.n, &seglog.CreateOptions{TopicID: p.store.opts.TopicID})
 	if errors.Is(err, seglog.ErrPartitionExists) {
-		log, err = dir.Partition(Topic, p.n) // an earlier attempt failed after creating it
+		log, err = dir.Hooks().Partition(Topic, p.n) // an earlier attempt failed after creating it
 	}
 	if err != nil {
 		return nil, coordinatorError(err)

@@ -18,7 +18,7 @@ const activeAfterCommit = 15 * time.Minute
 // attachToRetention lasts beyond Close, so that Dir.Close removes what a short-lived program has consumed.
 func (s *Store) attachToRetention() {
 	c := retention.Coordinators{Durable: s.durablePosition, Logger: s.opts.Logger}
-	if s.opts.Topics != nil { // the Store is a server's
+	if s.opts.Topics != nil { // the Store is that of a server or a Node
 		c.Active = s.activePositions
 	}
 	s.dir.Hooks().GroupPositions().Attach(c)

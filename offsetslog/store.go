@@ -208,6 +208,8 @@ type Store struct {
 	gathering sync.Mutex // held by gather, before the locks of the partitions
 	gathered  bool       // only for a read-only Store
 
+	groupTimes atomic.Pointer[func(string) ConsumerTimes] // of a server that was started later
+
 	closed atomic.Bool
 	// `ending` ensures that the Store is closed only once, and holds the result of Close.
 	ending struct {
@@ -241,7 +243,7 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open offsets: %w", err)
 	}
-	s := &Store{logs: dir, dir: dir, opts: opts, rewinds: rewinds.New(dir)}
+	s := &Store{logs: dir.Hooks(), dir: dir, opts: opts, rewinds: rewinds.New(dir)}
 	if remote := dir.Hooks().RemoteOptions(); remote.Sync {
 		s.remote = waiting.NewLimit(remote.Timeout, seglog.ErrNotShipped)
 	}
@@ -313,7 +315,7 @@ func (s *Store) open() error {
 		return err
 	}
 	if !exists[n-1] && !s.opts.Elsewhere {
-		if _, err := s.dir.CreatePartition(Topic, n-1, &seglog.CreateOptions{TopicID: s.opts.TopicID}); err != nil {
+		if _, err := s.dir.Hooks().CreatePartition(Topic, n-1, &seglog.CreateOptions{TopicID: s.opts.TopicID}); err != nil {
 			return err
 		}
 	}

@@ -162,14 +162,18 @@ func (s *Scheduler) List(ctx context.Context) iter.Seq2[Job, error] {
 			}
 			return yield(j, err) && (err == nil || isOfOneJob(err))
 		}
-		for r := range state.ByTime() {
-			if !visit(r) {
-				return
-			}
-		}
-		for r := range state.Untimed() {
-			if !visit(r) {
-				return
+		inOrder(state)(visit)
+	}
+}
+
+// inOrder yields the rows by their times, and then those without one.
+func inOrder(state *latest.State[struct{}]) iter.Seq[*row] {
+	return func(yield func(*row) bool) {
+		for _, rows := range []iter.Seq[*row]{state.ByTime(), state.Untimed()} {
+			for r := range rows {
+				if !yield(r) {
+					return
+				}
 			}
 		}
 	}

@@ -53,6 +53,11 @@ func (c *conn) deleteTopic(in kmsg.DeleteTopicsRequestTopic, named map[fetchTopi
 	if err := refuseInternal(t.Name); err != nil {
 		return err
 	}
+	for n := int32(0); c.node != nil && n < t.Partitions; n++ {
+		if err := c.dir.Hooks().RefuseGiven(t.Name, n); err != nil {
+			return refuse(policyViolation, "%v", err)
+		}
+	}
 	if err := c.topics.Delete(t); err != nil {
 		return err
 	}

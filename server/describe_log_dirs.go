@@ -37,7 +37,7 @@ func (c *conn) describeLogDirs(req *kmsg.DescribeLogDirsRequest, resp *kmsg.Desc
 }
 
 func (c *conn) partitionSize(topic string, n int32) (int64, error) {
-	log, err := c.dir.Partition(topic, n)
+	log, err := c.dir.Hooks().Partition(topic, n)
 	if err != nil {
 		return 0, err
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/seglog/seglog/server/internal/catalog"
+	"github.com/seglog/seglog/internal/broker/catalog"
 )
 
 // maxPage is Kafka's default of max.request.partition.size.limit.

@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/broker/catalog"
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/internal/auth"
-	"github.com/seglog/seglog/server/internal/catalog"
 	"github.com/seglog/seglog/txn"
 )
 
@@ -102,8 +102,8 @@ func (s *Server) code(err error) int16 {
 		return 0
 	}
 	code := s.translate(err)
-	if o := s.opts.Observer; o != nil {
-		o.Refusal(code)
+	if o := s.observer.Load(); o != nil {
+		(*o).Refusal(code)
 	}
 	return code
 }

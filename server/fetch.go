@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/server/internal/catalog"
+	"github.com/seglog/seglog/internal/broker/catalog"
 )
 
 const (

@@ -30,7 +30,9 @@ func (s Security) Allows(client access.Client, op kmsg.ACLOperation, resource km
 // so make every connection of your Kafka client with Dial. After Shutdown the connection is closed.
 func (s *Server) Dial(client access.Client) net.Conn {
 	theirs, ours := net.Pipe()
-	s.admit(pipe{ours, client.Host}, &endpoint{client: &client})
+	if serve := s.admit(pipe{ours, client.Host}, &endpoint{client: &client}); serve != nil {
+		go serve()
+	}
 	return theirs
 }
 

@@ -51,26 +51,29 @@ func (s *Server) ServeListener(l net.Listener, opts ListenerOptions) error {
 		if err != nil {
 			return err
 		}
-		s.admit(socket, e)
+		if serve := s.admit(socket, e); serve != nil {
+			go serve()
+		}
 	}
 }
 
-func (s *Server) admit(socket net.Conn, e *endpoint) {
+// admit returns the function that serves a connection, or closes it and returns nil.
+func (s *Server) admit(socket net.Conn, e *endpoint) (serve func()) {
 	peer, _ := netip.ParseAddrPort(socket.RemoteAddr().String())
 	if err := s.usage.connections.Add(peer.Addr(), s.tuned.Load().connectionLimits()); err != nil {
 		s.warn(&s.usage.closings, "refusing a connection", "peer", socket.RemoteAddr().String(), "reason", err)
 		socket.Close()
-		return
+		return nil
 	}
 	c := newConn(s, socket, e, peer.Addr())
 	if !s.begin(c) {
 		c.abort()
-		return
+		return nil
 	}
-	go func() {
+	return func() {
 		defer s.usage.connections.Remove(peer.Addr())
 		c.serve()
-	}()
+	}
 }
 
 // accept outlasts a shortage of descriptors.

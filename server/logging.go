@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/internal/base/fault"
+	"github.com/seglog/seglog/internal/broker/catalog"
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/server/internal/catalog"
 	"github.com/seglog/seglog/server/internal/limit"
 )
 

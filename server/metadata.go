@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/internal/broker/catalog"
 	"github.com/seglog/seglog/server/access"
-	"github.com/seglog/seglog/server/internal/catalog"
 )
 
 func (c *conn) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {

@@ -59,14 +59,14 @@ func (c *conn) observeThrottle(millis int32) {
 }
 
 func (c *conn) observeRequest() {
-	if o := c.opts.Observer; o != nil {
+	if o := c.observer.Load(); o != nil {
 		c.header.arrival = time.Now()
-		o.Request(c.header.key, sizeBytes+headerBytes+c.size)
+		(*o).Request(c.header.key, sizeBytes+headerBytes+c.size)
 	}
 }
 
 func (s *Server) observeResponse(h header, bytes int) {
-	if o := s.opts.Observer; o != nil {
-		o.Response(h.key, bytes, time.Since(h.arrival))
+	if o := s.observer.Load(); o != nil && !h.arrival.IsZero() {
+		(*o).Response(h.key, bytes, time.Since(h.arrival))
 	}
 }

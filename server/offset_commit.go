@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/broker/catalog"
 	"github.com/seglog/seglog/offsetslog"
-	"github.com/seglog/seglog/server/internal/catalog"
 )
 
 func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/seglog/seglog/server/internal/catalog"
+	"github.com/seglog/seglog/internal/broker/catalog"
 )
 
 // This file answers the requests about leaders and replicas. With one broker and one log directory each

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/broker/catalog"
 	"github.com/seglog/seglog/record"
-	"github.com/seglog/seglog/server/internal/catalog"
 	"github.com/seglog/seglog/txn"
 )
 

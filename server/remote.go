@@ -67,7 +67,7 @@ func (c *conn) awaitStore(req kmsg.Request, resp kmsg.Response) {
 	for _, r := range results {
 		err := failed
 		if leavesOut && r.topic != nil && r.partition != nil { // Dir.Ship does not wait for an unreadable partition
-			if log, absent := c.dir.Partition(*r.topic, *r.partition); absent == nil {
+			if log, absent := c.dir.Hooks().Partition(*r.topic, *r.partition); absent == nil {
 				err = log.Ship(ctx)
 			}
 		}

@@ -7,7 +7,7 @@
 //	srv.Shutdown(ctx)
 //	dir.Close()
 //
-// The program can go on using the Dir while it is served. Package servertest starts a
+// The program can go on using the Dir while it is served. [NewOn] serves an embedded.Node. Package servertest starts a
 // broker for a test. docs/server/running.md says what differs from Kafka.
 package server
 
@@ -20,18 +20,19 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/broker/catalog"
 	"github.com/seglog/seglog/internal/broker/certs"
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/files/dynamic"
 	"github.com/seglog/seglog/internal/files/serverfile"
 	"github.com/seglog/seglog/internal/files/topicfile"
 	"github.com/seglog/seglog/offsetslog"
-	"github.com/seglog/seglog/server/internal/catalog"
 	"github.com/seglog/seglog/share"
 	"github.com/seglog/seglog/txn"
 )
@@ -42,6 +43,8 @@ var ErrServerClosed = errors.New("server closed")
 // Server is a Kafka broker over a Dir. Its methods may be called from any goroutine.
 type Server struct {
 	dir       *seglog.Dir
+	node      Node // nil unless it owns `groups` and `transactions`
+	observer  atomic.Pointer[Observer]
 	opts      Options
 	log       *slog.Logger
 	clusterID string
@@ -72,6 +75,7 @@ type Server struct {
 
 	running context.Context // ends with Shutdown
 	stop    context.CancelFunc
+	leave   func()         // lets the Dir have another server
 	serving sync.WaitGroup // listeners and connections
 
 	mu           sync.Mutex
@@ -86,10 +90,17 @@ func New(dir *seglog.Dir, opts Options) (*Server, error) {
 	if dir == nil {
 		return nil, &seglog.OptionError{Field: "dir", Value: "nil", Want: "the result of seglog.OpenDir"}
 	}
+	return newServer(dir, nil, opts)
+}
+
+func newServer(dir *seglog.Dir, node Node, opts Options) (*Server, error) {
 	nodeGiven := opts.NodeID != 0
 	opts, err := opts.withDefaults()
 	opts.Logger = dir.Hooks().ReportingLogger(opts.Logger)
-	s := &Server{dir: dir, opts: opts, log: opts.Logger, requests: requests(), conns: map[*conn]struct{}{}, certificates: map[*certs.Loader]struct{}{}}
+	s := &Server{dir: dir, node: node, opts: opts, log: opts.Logger, requests: requests(), conns: map[*conn]struct{}{}, certificates: map[*certs.Loader]struct{}{}}
+	if opts.Observer != nil {
+		s.observer.Store(&opts.Observer)
+	}
 	s.shareSessions.all = map[shareMember]*shareSession{}
 	if err == nil {
 		err = s.open(nodeGiven)
@@ -108,6 +119,9 @@ func New(dir *seglog.Dir, opts Options) (*Server, error) {
 	return s, nil
 }
 
+// served has a key for each Dir with a server.
+var served sync.Map
+
 func (s *Server) open(nodeGiven bool) (err error) {
 	if s.dir.TopicOptions(txn.Topic).ReadOnly {
 		return seglog.ErrReadOnly
@@ -115,8 +129,22 @@ func (s *Server) open(nodeGiven bool) (err error) {
 	if err := s.openRemote(); err != nil {
 		return err
 	}
-	s.topics, err = catalog.Open(s.dir)
-	if err != nil {
+	if _, taken := served.LoadOrStore(weak.Make(s.dir), nil); taken {
+		return fmt.Errorf("%w: the Dir has a server already", seglog.ErrLocked)
+	}
+	s.leave = sync.OnceFunc(func() { served.Delete(weak.Make(s.dir)) })
+	defer func() {
+		if err != nil {
+			s.leave()
+		}
+	}()
+	if s.node != nil {
+		s.topics, _ = s.opts.Groups.Topics.(*catalog.Catalog)
+	}
+	if s.topics == nil {
+		s.topics = catalog.New(s.dir)
+	}
+	if err := s.topics.Prepare(); err != nil {
 		return err
 	}
 	s.topics.TopicLimit, s.topics.PartitionLimit = s.opts.Limits.Topics, s.opts.Limits.Partitions
@@ -131,14 +159,21 @@ func (s *Server) open(nodeGiven bool) (err error) {
 	if err := s.openSettings(); err != nil {
 		return err
 	}
-	if err := s.openGroups(); err != nil {
+	retention := s.opts.Groups.Retention
+	if s.node != nil {
+		s.groups, s.transactions = s.node.Groups(), s.node.Transactions()
+		s.groups.Hooks().SetGroupTimes(s.groupTimes)
+	} else if retention, err = s.openGroups(); err != nil {
 		return err
 	}
-	if err := s.openTransactions(); err != nil {
-		return errors.Join(err, s.groups.Close())
+	if err = s.loadGroups(retention); err == nil && s.node == nil {
+		err = s.openTransactions()
 	}
-	if err := s.openShares(); err != nil {
-		return errors.Join(err, s.transactions.Close(), s.groups.Close())
+	if err == nil {
+		err = s.openShares()
+	}
+	if err != nil {
+		return errors.Join(err, s.closeCoordinators())
 	}
 	s.topics.All() // takes in the internal topics
 	s.warnOfHoles()
@@ -159,15 +194,15 @@ func (s *Server) compact(topic string) error {
 	return err
 }
 
-func (s *Server) openGroups() (err error) {
+func (s *Server) openGroups() (retention time.Duration, err error) {
 	if err := s.compact(offsetslog.Topic); err != nil {
-		return err
+		return 0, err
 	}
 	opts := s.opts.Groups
 	// offsetslog.Open would find the same value, but the tools that read seglog.server need it too.
 	opts.Retention, err = s.dir.Hooks().RememberedLimit(topicfile.OffsetsRetention, opts.Retention, 7*24*time.Hour)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	opts.TopicID, opts.Topics, opts.GroupTimes = catalog.NewID(), s.topics, s.groupTimes
 	opts.Logger = cmp.Or(opts.Logger, slog.New(limitedHandler{s.log.Handler(), &s.lines.groups}))
@@ -178,9 +213,10 @@ func (s *Server) openGroups() (err error) {
 		}
 	}
 	s.groups, err = offsetslog.Open(s.dir, opts)
-	if err != nil {
-		return err
-	}
+	return opts.Retention, err
+}
+
+func (s *Server) loadGroups(retention time.Duration) error {
 	// Some clients give up on COORDINATOR_LOAD_IN_PROGRESS, so nothing is loaded later.
 	if err := s.groups.Load(context.Background()); err != nil {
 		unloaded := condition.Condition{
@@ -191,12 +227,9 @@ func (s *Server) openGroups() (err error) {
 	}
 	var defaults serverfile.Defaults
 	if s.opts.given != nil { // a program without Kafka's settings may set each topic's retention in its code
-		defaults = s.topics.DefaultsOf(opts.Retention)
+		defaults = s.topics.DefaultsOf(retention)
 	}
-	if err := s.topics.Start(s.groups.Partitions(), defaults); err != nil {
-		return errors.Join(err, s.groups.Close())
-	}
-	return nil
+	return s.topics.Start(s.groups.Partitions(), defaults)
 }
 
 // Groups returns the store of consumer groups. Consumers in this process can share groups
@@ -231,11 +264,22 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		err = waiting.Err(ctx)
 	}
 	s.referrals.close()
+	defer s.leave()
 	return errors.Join(err, s.closeCoordinators())
 }
 
-func (s *Server) closeCoordinators() error {
-	return errors.Join(s.shares.Close(), s.transactions.Close(), s.groups.Close())
+// closeCoordinators closes those that the server has opened.
+func (s *Server) closeCoordinators() (err error) {
+	if s.shares != nil {
+		err = s.shares.Close()
+	}
+	if s.node != nil {
+		return err
+	}
+	if s.transactions != nil {
+		err = errors.Join(err, s.transactions.Close())
+	}
+	return errors.Join(err, s.groups.Close())
 }
 
 // begin makes Shutdown wait for a connection or, if c is nil, a listener. It returns false

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/internal/broker/catalog"
 	"github.com/seglog/seglog/offsetslog"
-	"github.com/seglog/seglog/server/internal/catalog"
 	"github.com/seglog/seglog/share"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/broker/catalog"
 	"github.com/seglog/seglog/internal/files/layout"
-	"github.com/seglog/seglog/server/internal/catalog"
 )
 
 // topic finds a topic by id if the request's version has ids, and by name otherwise.
@@ -116,7 +116,7 @@ func (s *Server) createTopic(name string, partitions int32, settings map[string]
 		return t, exists
 	}
 	if lost := s.dir.LostPartitions(name); len(lost) > 0 {
-		_, why := s.dir.Partition(name, lost[0])
+		_, why := s.dir.Hooks().Partition(name, lost[0])
 		return nil, refuse(kafkaStorageError, "the topic is not created again: %v", why)
 	}
 	_, err := s.dir.Hooks().CheckTopicSettings(name, settings)

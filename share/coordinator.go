@@ -278,7 +278,7 @@ func (c *Coordinator) source(id Partition) (src source, err error) {
 		return src, offsetslog.ErrUnknownTopicID
 	}
 	src.serial = c.dir.Incarnation(src.topic, id.Number).Serial
-	src.log, err = c.dir.Partition(src.topic, id.Number)
+	src.log, err = c.dir.Hooks().Partition(src.topic, id.Number)
 	if err != nil {
 		return src, err
 	}

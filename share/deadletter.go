@@ -196,7 +196,7 @@ func (c *Coordinator) target(name string, source int32) (*seglog.Log, error) {
 			return nil, undeliverable("topic %.249q cannot be created: %v", name, err)
 		}
 	}
-	log, err := c.dir.Partition(name, source%partitions)
+	log, err := c.dir.Hooks().Partition(name, source%partitions)
 	if errors.Is(err, seglog.ErrNoPartition) {
 		return nil, undeliverable("%v", err)
 	}

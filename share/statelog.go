@@ -138,7 +138,7 @@ func loadStateLog(dir *seglog.Dir, opts Options) (*stateLog, loaded) {
 }
 
 func (s *stateLog) load(n int32, all *loaded) error {
-	log, err := s.dir.Partition(Topic, n)
+	log, err := s.dir.Hooks().Partition(Topic, n)
 	if err != nil {
 		return err
 	}
@@ -247,7 +247,7 @@ func (s *stateLog) create(numbers []int32) error {
 		}
 	}
 	for _, n := range numbers {
-		log, err := s.dir.Partition(Topic, n)
+		log, err := s.dir.Hooks().Partition(Topic, n)
 		if err != nil {
 			return err
 		}

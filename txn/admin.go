@@ -88,7 +88,7 @@ func (c coordinatorHooks) WriteMarker(ctx context.Context, tp TopicPartition, m 
 	if tp.Topic == Topic {
 		return ErrInternalTopic
 	}
-	log, err := c.dir.Partition(tp.Topic, tp.Partition)
+	log, err := c.dir.Hooks().Partition(tp.Topic, tp.Partition)
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func Read(ctx context.Context, dir *seglog.Dir) ([]Metadata, error) {
 }
 
 func freshLog(dir *seglog.Dir, topic string, n int32) (*seglog.Log, error) {
-	log, err := dir.Partition(topic, n)
+	log, err := dir.Hooks().Partition(topic, n)
 	if err == nil && dir.TopicOptions(topic).ReadOnly {
 		err = log.Refresh()
 	}

@@ -137,7 +137,7 @@ func (c *Coordinator) watchStableOffsets(now time.Time) {
 
 // heldAt returns the last stable offset of a partition if a transaction holds it back.
 func (c *Coordinator) heldAt(tp TopicPartition) (stable int64, held bool) {
-	log, err := c.dir.Partition(tp.Topic, tp.Partition)
+	log, err := c.dir.Hooks().Partition(tp.Topic, tp.Partition)
 	if err != nil {
 		return 0, false
 	}

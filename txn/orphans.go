@@ -139,7 +139,7 @@ func (c *Coordinator) restoreCommits(m Metadata) error {
 		return err
 	}
 	for _, tp := range m.Partitions {
-		log, err := c.dir.Partition(tp.Topic, tp.Partition)
+		log, err := c.dir.Hooks().Partition(tp.Topic, tp.Partition)
 		if err != nil {
 			continue // it gets no other marker either
 		}

@@ -44,7 +44,7 @@ func (c *Coordinator) outcomes(e *entry, result seglog.TransactionResult) (heade
 			own := func(t seglog.Transaction) bool { return t.ProducerID == e.ProducerID && t.ProducerEpoch == e.Epoch }
 			if i := slices.IndexFunc(open, own); i >= 0 {
 				s, wrote = span{open[i].FirstOffset, open[i].FirstOffset + 1}, true
-				if log, err := c.dir.Partition(tp.Topic, tp.Partition); err == nil && e.spans == nil {
+				if log, err := c.dir.Hooks().Partition(tp.Topic, tp.Partition); err == nil && e.spans == nil {
 					p, _ := producerIn(log, e.ProducerID)
 					s.end = max(s.end, p.LastOffset+1)
 				}

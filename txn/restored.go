@@ -210,7 +210,7 @@ func (c *Coordinator) abortOpen(pending []rewound.Rewind) error {
 // withPartition calls write with a log that may take records and markers, and that is not truncated meanwhile.
 // Opening the log may rewind it, so the check comes second.
 func (c *Coordinator) withPartition(tp TopicPartition, write func(*seglog.Log) error) error {
-	log, err := c.dir.Partition(tp.Topic, tp.Partition)
+	log, err := c.dir.Hooks().Partition(tp.Topic, tp.Partition)
 	if err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (c *Coordinator) settleLocked(tp TopicPartition) error {
 	if !s.unsettled[tp] {
 		return nil
 	}
-	log, err := c.dir.Partition(tp.Topic, tp.Partition)
+	log, err := c.dir.Hooks().Partition(tp.Topic, tp.Partition)
 	if err == nil && s.history == nil {
 		logs := map[string]bool{}
 		for tp := range s.unsettled {

@@ -307,7 +307,7 @@ func (c coordinatorHooks) CommitOffsets(ctx context.Context, s Session, group st
 
 // dependOn makes the commit wait until a partition is on disk below an offset.
 func (c *Coordinator) dependOn(e *entry, tp TopicPartition, offset int64) {
-	if log, err := c.dir.Partition(tp.Topic, tp.Partition); err == nil {
+	if log, err := c.dir.Hooks().Partition(tp.Topic, tp.Partition); err == nil {
 		e.wrote(log, min(offset, log.Offsets().End))
 	}
 }

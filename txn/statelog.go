@@ -84,7 +84,7 @@ func loadStateLog(dir *seglog.Dir, cluster cluster, opts Options) (*stateLog, []
 }
 
 func (s *stateLog) load(n int32) (map[string]Metadata, error) {
-	log, err := s.dir.Partition(Topic, n)
+	log, err := s.dir.Hooks().Partition(Topic, n)
 	if err != nil {
 		return nil, err
 	}
@@ -148,9 +148,9 @@ func (s *stateLog) logFor(id string) (*seglog.Log, error) {
 		if s.logs[n] != nil || s.broken[n] != nil {
 			continue
 		}
-		log, err := s.dir.CreatePartition(Topic, n, &seglog.CreateOptions{TopicID: s.topicID})
+		log, err := s.dir.Hooks().CreatePartition(Topic, n, &seglog.CreateOptions{TopicID: s.topicID})
 		if errors.Is(err, seglog.ErrPartitionExists) { // an earlier try failed halfway
-			log, err = s.dir.Partition(Topic, n)
+			log, err = s.dir.Hooks().Partition(Topic, n)
 		}
 		if err != nil {
 			return nil, err

@@ -59,6 +59,7 @@ func main() {
 		}
 	})
 	listener := must(net.Listen("tcp", *listen))
+	startOperating()
 	fmt.Println("listening on", listener.Addr())
 	go func() { log.Fatal(http.Serve(listener, http.MaxBytesHandler(http.DefaultServeMux, 256<<10))) }()
 
@@ -130,8 +131,7 @@ func post(ctx context.Context, job consumer.Job) error {
 }
 
 func openTable(topic string) *table.Table[bool] {
-	compacted := openTopic(topic, map[string]string{"cleanup.policy": "compact"})
-	return must(table.Open(context.Background(), compacted, table.JSON[bool](), nil))
+	return must(table.Open(context.Background(), openTopic(topic, map[string]string{"cleanup.policy": "compact"}), table.JSON[bool](), nil))
 }
 
 func openTopic(topic string, settings map[string]string) *seglog.Log {

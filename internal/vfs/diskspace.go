@@ -8,9 +8,6 @@ func (osFS) TotalSpace(dir string) int64 {
 }
 
 func isOS(fsys FS) bool {
-	switch fsys.(type) {
-	case osFS, *timedOS:
-		return true
-	}
-	return false
+	_, ok := unwatched(fsys).(osFS)
+	return ok
 }

@@ -31,7 +31,7 @@ const passes = 12
 // two passes agree and the directory's modification time did not change meanwhile. List does not wait
 // for a busy writer to pause. After a fixed number of passes it returns every entry that it has seen.
 func List(fsys FS, dir string) (Listing, error) {
-	if system, ok := fsys.(atomicLister); ok {
+	if system, ok := unwatched(fsys).(atomicLister); ok {
 		if entries, atomic, err := system.listAtOnce(dir); atomic || err != nil {
 			return Listing{Entries: entries, Exact: true}, err
 		}

@@ -46,7 +46,7 @@ func (f *osFile) Map(length int, writable bool) (Mapping, error) {
 	if err != nil {
 		return nil, f.cannotMap(err)
 	}
-	return &osMapping{file: f.File, memory: memory, writable: writable}, nil
+	return &osMapping{file: f.File, watch: f.watch, memory: memory, writable: writable}, nil
 }
 
 // MapAhead preallocates f so that its length is at least `to`, and maps the range [from, to) for
@@ -82,7 +82,7 @@ func (f *osFile) MapAhead(from, to int64) (Mapping, error) {
 		return nil, f.cannotMap(err)
 	}
 	smallPages(memory)
-	return &osMapping{file: f.File, memory: memory, skip: int(skip), writable: true}, nil
+	return &osMapping{file: f.File, watch: f.watch, memory: memory, skip: int(skip), writable: true}, nil
 }
 
 func (f *osFile) cannotMap(err error) error {
@@ -90,6 +90,7 @@ func (f *osFile) cannotMap(err error) error {
 }
 
 type osMapping struct {
+	watch    *Watch // may be nil
 	file     *os.File
 	memory   mmap.MMap // whole pages
 	skip     int       // bytes of memory before the requested range
@@ -110,6 +111,7 @@ func (m *osMapping) Flush() error {
 	if synced, err := syncInGroup(m.file); synced {
 		return err
 	}
+	defer m.watch.begin().end()
 	// On Linux, msync is equivalent to an fdatasync of the file. On Windows, Flush also calls
 	// FlushFileBuffers. On macOS, msync does not flush the drive's cache, so a full sync must follow.
 	if err := m.memory.Flush(); err != nil {

@@ -132,7 +132,7 @@ func sameFile(f *os.File, name string) bool {
 // Name, Chmod, Chown and, on Unix, ReadAt and Stat.
 type osFile struct {
 	*os.File
-	timed *timedOS // nil unless the file was opened through TimedOS
+	watch *Watch // nil unless the file was opened through one
 	// shared says whether the file is in a shared folder. Only Linux sets it.
 	shared struct {
 		sync.Once
@@ -141,6 +141,7 @@ type osFile struct {
 }
 
 func (f *osFile) WriteAt(b []byte, off int64) (int, error) {
+	defer f.watch.begin().end()
 	n, err := writeAt(f.File, b, off)
 	return n, MarkNoSpace(err)
 }
@@ -156,9 +157,7 @@ func (f *osFile) Sync() error {
 	if synced, err := syncInGroup(f.File); synced {
 		return err
 	}
-	if f.timed != nil {
-		defer f.timed.report(time.Now())
-	}
+	defer f.watch.begin().endSync()
 	return MarkNoSpace(syncFile(f.File))
 }
 

@@ -52,7 +52,6 @@ var (
 // the operating system's, or if the file system cannot be synced reliably as a whole. The caller closes
 // the group.
 func NewSyncGroup(fsys FS, dir string) *SyncGroup {
-	timed, isTimed := fsys.(*timedOS)
 	if !isOS(fsys) {
 		return nil
 	}
@@ -61,9 +60,7 @@ func NewSyncGroup(fsys FS, dir string) *SyncGroup {
 		return nil
 	}
 	return &SyncGroup{root: root, device: device, syncAll: func() error {
-		if isTimed {
-			defer timed.report(time.Now())
-		}
+		defer WatchOf(fsys).begin().endSync()
 		return syncFileSystem(root)
 	}}
 }

@@ -173,10 +173,8 @@ func TestDashboardFitsGrafanasSchema(t *testing.T) {
 	require.ErrorContains(t, d.UnmarshalJSONStrict([]byte(strings.Replace(text, "gridPos", "position", 1))), "position")
 }
 
-// TestEveryPanelHasData runs the dashboard's queries in a Prometheus that scrapes the server.
-func TestEveryPanelHasData(t *testing.T) {
-	level.Require(t, level.Long)
-	addr, work := busyServer(t, new(produces))
+// startPrometheus scrapes an address as the manual says. Its query returns the first sample of an expression, or "".
+func startPrometheus(t *testing.T, addr string) (_ *interop.Process, query func(expr string) string) {
 	free, err := net.Listen("tcp", "127.0.0.1:0") // not every Prometheus logs the port that it took
 	require.NoError(t, err)
 	free.Close()
@@ -188,6 +186,15 @@ func TestEveryPanelHasData(t *testing.T) {
 	prometheus := interop.StartProcess(t, cmd)
 	said(t, prometheus, "(ready) to receive")
 	api := "http://" + free.Addr().String() + "/api/v1/query?query="
+	sample := regexp.MustCompile(`"value":\[[^\]]*\]`)
+	return prometheus, func(expr string) string { return sample.FindString(get(t, api+url.QueryEscape(expr))) }
+}
+
+// TestEveryPanelHasData runs the dashboard's queries in a Prometheus that scrapes the server.
+func TestEveryPanelHasData(t *testing.T) {
+	level.Require(t, level.Long)
+	addr, work := busyServer(t, new(produces))
+	prometheus, query := startPrometheus(t, addr)
 	var d struct {
 		Panels []struct {
 			Title   string
@@ -195,7 +202,7 @@ func TestEveryPanelHasData(t *testing.T) {
 		}
 	}
 	require.NoError(t, json.Unmarshal([]byte(read(t, dashboardFile)), &d))
-	variables, sample := strings.NewReplacer("$instance", addr, "$__rate_interval", "1m"), regexp.MustCompile(`"value":\[[^\]]*\]`)
+	variables := strings.NewReplacer("$instance", addr, "$__rate_interval", "1m")
 	for _, panel := range d.Panels {
 		want := "> 0"
 		if panel.Title == "Failed partitions" {
@@ -205,7 +212,7 @@ func TestEveryPanelHasData(t *testing.T) {
 			var found string
 			prometheus.Await(panel.Title+" has data", func() bool {
 				work()
-				found = sample.FindString(get(t, api+url.QueryEscape(fmt.Sprintf("(%s) %s", variables.Replace(target.Expr), want))))
+				found = query(fmt.Sprintf("(%s) %s", variables.Replace(target.Expr), want))
 				return found != ""
 			})
 			t.Log(panel.Title, found)

@@ -31,17 +31,18 @@ func numbersBelow(n int32) (numbers []int32) {
 // Creating, closing and deleting take 3 to 9 syncs for each partition, unless the syncs are shared.
 func TestManyPartitionsShareTheirSyncs(t *testing.T) {
 	const partitions = 200
-	var syncs atomic.Int64
+	watch := vfs.Watched(nil)
 	path := t.TempDir()
-	opts := seglog.DirOptions{ManualMaintenance: true, FS: vfs.TimedOS(func(time.Duration) { syncs.Add(1) })}
+	opts := seglog.DirOptions{ManualMaintenance: true, FS: watch}
 	group := vfs.NewSyncGroup(opts.FS, path)
 	defer group.Close()
 	counted := func(what string, do func() error) {
-		syncs.Store(0)
+		before, _, _ := watch.Syncs()
 		require.NoError(t, do(), what)
-		t.Logf("%s: %d syncs", what, syncs.Load())
+		after, _, _ := watch.Syncs()
+		t.Logf("%s: %d syncs", what, after-before)
 		if group != nil && vfs.FileLimit() >= 4096 {
-			require.Less(t, syncs.Load(), int64(partitions/2), what)
+			require.Less(t, after-before, uint64(partitions/2), what)
 		} else {
 			t.Logf("NOT COUNTED: %s cannot share the syncs of %s", runtime.GOOS, path)
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -263,4 +265,62 @@ func TestATakeoverDoesNotRecoverIdlePartitions(t *testing.T) {
 		require.Less(t, syncs.Load(), int64(2*partitions+30))
 		require.Equal(t, want, s.view())
 	})
+}
+
+// hangingSyncs blocks the syncs of the files with a suffix while it has a channel.
+type hangingSyncs struct {
+	vfs.FS
+	suffix string
+	until  *atomic.Pointer[chan struct{}]
+}
+
+type hangingFile struct {
+	vfs.File
+	disk hangingSyncs
+}
+
+func (h hangingSyncs) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	f, err := h.FS.OpenFile(name, flag, perm)
+	if err != nil || !strings.HasSuffix(name, h.suffix) {
+		return f, err
+	}
+	return hangingFile{f, h}, nil
+}
+
+func (f hangingFile) Sync() error {
+	if until := f.disk.until.Load(); until != nil {
+		<-*until
+	}
+	return f.File.Sync()
+}
+
+func TestAStandbyReplacesAWriterWhoseDiskHangs(t *testing.T) {
+	for _, suffix := range []string{"", ".hangs"} {
+		synctest.Test(t, func(t *testing.T) {
+			var started atomic.Bool
+			var until atomic.Pointer[chan struct{}]
+			w := newMember(newWorld(t, 1, func(o *seglog.DirOptions) {
+				if syncsRemotely(o); !started.Swap(true) {
+					o.FS = vfs.Watched(hangingSyncs{o.FS, suffix, &until})
+				}
+			})).start()
+			require.True(t, w.isWriter(), "%v", w.err)
+			w.write(w.log("plain", 0), 40)
+			w.ship()
+			s, want := w.standby(), w.view()
+			f, err := w.Options().FS.OpenFile("one.hangs", os.O_RDWR|os.O_CREATE, 0o600)
+			require.NoError(t, err)
+			healed := make(chan struct{})
+			defer close(healed)
+			until.Store(&healed)
+			go f.Sync()
+
+			advanceClock(25 * time.Second)
+			require.False(t, s.isWriter())
+			advanceClock(10*time.Second + 2*timeout)
+			require.True(t, s.isWriter(), "%v, %v", s.err, s.statusErr())
+			require.Equal(t, want, s.view())
+			require.ErrorIs(t, w.Heartbeat().Err, seglog.ErrTakenOver)
+		})
+	}
 }

@@ -17,10 +17,10 @@ import (
 // toolLayers orders the packages in cmd/logtool/internal, from the lowest up. A package may import
 // those of lower layers. A name is a pattern, so a new package in commands/ needs no entry.
 var toolLayers = [][]string{
-	{"interrupt", "typed", "profile", "schema", "users", "monitor", "kafkadump", "metarecord", "bench", "stores", "testcontrol", "jaas", "front", "offsetcsv"},
+	{"interrupt", "typed", "profile", "schema", "users", "servelog", "kafkadump", "metarecord", "bench", "stores", "testcontrol", "jaas", "front", "offsetcsv"},
 	{"health", "htmlreport", "storefs"},
 	{"app"},
-	{"control", "match", "website", "views", "listeners"},
+	{"match", "website", "views", "listeners"},
 	{"logdir"},
 	{"decoding"},
 	{"browse"},

@@ -101,7 +101,7 @@ var allowedImports = map[string][]string{
 	"txn":        {"internal/base/fault", "internal/engine/condition", "internal/files/partitionlist", "internal/base/fields", "internal/engine/rewound", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "offsetslog", "record", "internal/vfs", "internal/base/wire"},
 	"share":      {"internal/base/fault", "internal/engine/retention", "internal/engine/rewound", "internal/base/fields", "internal/engine/condition", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "offsetslog", "record", "internal/base/wire"},
 	"consumer":   {"internal/engine/revisions", "internal/engine/condition", "internal/engine/topicconfig", "internal/engine/rewound", "internal/base/fields", "internal/base/waiting", "", "offsetslog", "record", "txn", "internal/files/layout"},
-	"embedded":   {"", "consumer", "offsetslog", "schedule", "txn"},
+	"embedded":   {"", "internal/broker/catalog", "internal/vfs", "consumer", "offsetslog", "schedule", "txn"},
 	"schedule":   {"", "record", "txn", "internal/latest", "internal/base/waiting", "internal/engine/condition", "internal/engine/erasure"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 
@@ -117,6 +117,13 @@ var allowedImports = map[string][]string{
 	"internal/latest":           {"", "record", "internal/base/bound", "internal/base/wallclock", "internal/engine/condition"},
 	"internal/engine/revisions": {"internal/base/crc32c", "internal/base/fault", "internal/engine/rewound", "internal/files/checkpoint", "internal/engine/segmentset", "internal/files/manifest", "record", "segment"},
 
+	"operate":                  {"", "embedded", "internal/operate/control", "internal/operate/monitor", "server"},
+	"internal/operate/outcome": {"", "index", "offsetslog", "record", "internal/files/checkpoint", "internal/files/partitionlist", "internal/files/producerstate", "internal/files/txnindex"},
+	"internal/operate/control": {"", "consumer", "remote", "server", "txn", "internal/base/version", "internal/base/waiting", "internal/engine/condition", "internal/files/brokermeta", "internal/files/layout",
+		"internal/operate/monitor", "internal/operate/outcome", "internal/vfs", "internal/vfs/socket"},
+	"internal/operate/monitor": {"", "consumer", "forward", "offsetslog", "record", "schedule", "server", "txn", "internal/base/fault", "internal/engine/condition", "internal/engine/properties",
+		"internal/engine/scrub", "internal/files/layout", "internal/vfs"},
+
 	"server/access":           {"internal/files/textfile", "internal/vfs"},
 	"server/internal/auth":    {"server/access", "internal/broker/x500"},
 	"server/internal/admin":   {"server/access", "server/internal/auth"},
@@ -124,8 +131,8 @@ var allowedImports = map[string][]string{
 	"internal/files/dynamic":  {"internal/files/jsonfile", "internal/files/layout", "internal/vfs"},
 	"server/internal/limit":   {},
 	"server/internal/shape":   {},
-	"server/internal/catalog": {"internal/base/fault", "internal/files/partitionlist", "internal/files/serverfile", "", "internal/engine/properties", "internal/files/checkpoint", "internal/files/layout", "internal/vfs"},
-	"server": {"internal/base/fault", "internal/files/serverfile", "internal/files/topicfile", "internal/engine/condition", "share", "internal/files/brokermeta", "internal/base/wire", "internal/engine/handles", "internal/base/waiting", "", "offsetslog", "record", "txn", "internal/files/layout", "internal/engine/properties", "server/internal/catalog", "server/internal/shape",
+	"internal/broker/catalog": {"internal/base/fault", "internal/files/partitionlist", "internal/files/serverfile", "", "internal/engine/properties", "internal/files/checkpoint", "internal/files/layout", "internal/vfs"},
+	"server": {"internal/base/fault", "internal/files/serverfile", "internal/files/topicfile", "internal/engine/condition", "share", "internal/files/brokermeta", "internal/base/wire", "internal/engine/handles", "internal/base/waiting", "", "offsetslog", "record", "txn", "internal/files/layout", "internal/engine/properties", "internal/broker/catalog", "server/internal/shape",
 		"internal/vfs", "server/access", "server/internal/admin", "server/internal/auth", "internal/broker/certs", "internal/files/dynamic", "server/internal/limit"},
 
 	"internal/cluster/kafka":     {"internal/files/textfile", "internal/base/bound", "internal/base/waiting", "", "share", "internal/base/wire", "offsetslog", "record", "txn", "internal/vfs"},
@@ -238,7 +245,7 @@ func requireThatOnlyTheS3PackageLinksTheAWSSDK(t *testing.T) {
 	require.Equal(t, []string{"remote/s3"}, linking)
 }
 
-func TestTheLibraryLinksNoTextDecoder(t *testing.T) {
+func TestTheLibraryLinksNothingHeavy(t *testing.T) {
 	t.Chdir(top)
 	deps := func(packages ...string) string {
 		out, err := exec.Command("go", append([]string{"list", "-deps"}, packages...)...).Output()
@@ -248,4 +255,9 @@ func TestTheLibraryLinksNoTextDecoder(t *testing.T) {
 	const decoder = "\ngolang.org/x/text/" // the standard library's own copy is in vendor/
 	require.Contains(t, deps("./internal/files/textfile"), decoder)
 	require.NotContains(t, deps(".", "./embedded", "./share"), decoder)
+	light, heavy := deps(".", "./embedded"), deps("./operate")
+	for _, name := range []string{"prometheus", "net/http", "franz-go"} {
+		require.Contains(t, heavy, name)
+		require.NotContains(t, light, name)
+	}
 }

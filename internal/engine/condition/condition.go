@@ -24,6 +24,7 @@ type Cause string
 const (
 	MissingSegment   Cause = "missing_segment"
 	MissingPartition Cause = "missing_partition"
+	HungDisk         Cause = "hung_disk"
 	RemoteStore      Cause = "remote_store"
 	Forwarding       Cause = "forwarding"
 	// Logged is every problem that has no cause of its own.

@@ -55,7 +55,7 @@ var AddedFiles = []Added{
 	{"seglog.checkpoints.lock", InDir, "Dir", false, true, "Empty. It is locked to lower a line of a checkpoint, or to store a rewind."},
 	{"seglog.server", InDir, "server", true, false, "The server's [identity and defaults](../../../internal/files/serverfile/doc.go)."},
 	{"seglog.settings", InDir, "server", true, false, "The [stored settings](../../../internal/files/dynamic/doc.go) of groups."},
-	{"seglog.sock", InDir, "server", false, true, "The [socket](../../../cmd/logtool/internal/control/doc.go) of a running `logtool serve`."},
+	{"seglog.sock", InDir, "server", false, true, "The [socket](../../../internal/operate/control/doc.go) of a running `logtool serve`, or of a program with package `operate`."},
 	{"seglog.producer-ids", InDir, "transactions", true, true, "The next [producer id](../../../internal/files/checkpoint/doc.go)."},
 }
 

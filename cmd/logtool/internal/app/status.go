@@ -10,15 +10,9 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
-	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/engine/properties"
-	"github.com/seglog/seglog/internal/files/checkpoint"
-	"github.com/seglog/seglog/internal/files/partitionlist"
-	"github.com/seglog/seglog/internal/files/producerstate"
-	"github.com/seglog/seglog/internal/files/txnindex"
+	"github.com/seglog/seglog/internal/operate/outcome"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/offsetslog"
-	"github.com/seglog/seglog/record"
 )
 
 // The exit statuses. Scripts depend on them: they never change.
@@ -45,9 +39,9 @@ const ExitStatuses = `0    done, nothing wrong found
 var (
 	// ErrDamage is returned by a command that found damage. If the results already show the details,
 	// wrap it in Silent.
-	ErrDamage = errors.New("damage found")
+	ErrDamage = outcome.ErrDamage
 	// ErrNotFound is returned by a command that did not find what was requested.
-	ErrNotFound = errors.New("not found")
+	ErrNotFound = outcome.ErrNotFound
 	// ErrUsage marks errors in the command line.
 	ErrUsage = errors.New("usage")
 )
@@ -55,7 +49,6 @@ var (
 // Status maps the error of a run to its exit status.
 func Status(err error) int {
 	var sig interrupt.Error
-	var badIndex *index.CorruptError // offset index or time index
 	switch {
 	case err == nil, interrupt.ClosedPipe(err):
 		return StatusOK
@@ -65,14 +58,9 @@ func Status(err error) int {
 		return StatusUsage
 	case errors.Is(err, seglog.ErrLocked):
 		return statusLocked
-	case errors.Is(err, ErrDamage), errors.Is(err, storefs.ErrDamaged), errors.Is(err, seglog.ErrCorrupt), errors.Is(err, seglog.ErrOverlap),
-		errors.Is(err, partitionlist.ErrLost),
-		errors.Is(err, record.ErrCorrupt), errors.Is(err, record.ErrInvalid),
-		errors.Is(err, checkpoint.ErrCorrupt), errors.Is(err, producerstate.ErrCorrupt), errors.Is(err, txnindex.ErrCorrupt),
-		errors.As(err, &badIndex):
+	case outcome.IsDamage(err), errors.Is(err, storefs.ErrDamaged):
 		return StatusDamage
-	case errors.Is(err, ErrNotFound), errors.Is(err, seglog.ErrNoTransaction), errors.Is(err, seglog.ErrOffsetOutOfRange), errors.Is(err, seglog.ErrNoRecord),
-		errors.Is(err, seglog.ErrNoPartition), errors.Is(err, offsetslog.ErrUnknownPartition), errors.Is(err, offsetslog.ErrGroupNotFound):
+	case outcome.IsNotFound(err):
 		return StatusNotFound
 	default:
 		return StatusFailed
@@ -117,22 +105,10 @@ type silenced struct{ error }
 func (e *silenced) Unwrap() error { return e.error }
 
 // Hint attaches a suggestion to err. Report prints it after "try: ".
-func Hint(err error, try string) error {
-	if err == nil {
-		return nil
-	}
-	return &hinted{err, try}
-}
+func Hint(err error, try string) error { return outcome.Hint(err, try) }
 
 // TakesOver must accompany each advice that makes a directory the writer of a store.
 const TakesOver = "that takes the store over, and a server that still writes to it stops or loses its backup"
-
-type hinted struct {
-	error
-	try string
-}
-
-func (e *hinted) Unwrap() error { return e.error }
 
 // Report prints err on stderr, followed by a suggestion if there is one.
 func (a *App) Report(err error) {
@@ -161,17 +137,23 @@ func (a *App) WithRemote(advice string) string {
 	return strings.NewReplacer("logtool repair ", "logtool repair "+flag, "logtool verify ", "logtool verify "+flag).Replace(advice)
 }
 
+// LockAdvice is the advice for a directory that another process holds, and that takes no commands.
+const LockAdvice = "stop that process first; " + ListenAdvice + "; ls, stat, dump, cat, lookup and verify need no lock"
+
+// ListenAdvice names the call that such a process lacks.
+const ListenAdvice = "a Go program takes commands if it calls operate.New(node, nil).Listen()"
+
 // Advice returns the hint attached to err, or a default for its kind.
 func (a *App) Advice(err error) string {
-	var hint *hinted
+	var hint *outcome.Hinted
 	var lock *vfs.LockError
 	switch {
 	case errors.As(err, &hint):
-		return hint.try
+		return hint.Try
 	case errors.Is(err, ErrUsage):
 		return a.UsageHint
 	case errors.As(err, &lock):
-		return "stop that process first; ls, stat, dump, cat, lookup and verify need no lock"
+		return LockAdvice
 	case errors.Is(err, seglog.ErrOffloaded):
 		return "logtool recover with --remote copies a tiered log to a local one"
 	case errors.Is(err, fs.ErrNotExist):

@@ -59,7 +59,7 @@ func TestErrorsAreOneLineAndWhatToDo(t *testing.T) {
 		{"told", Silent(errors.New("x")), ""},
 		{"interrupted", interrupt.Error{Signal: syscall.SIGINT}, ""},
 		{"locked", &vfs.LockError{Name: "x/.lock", PID: 7}, "logtool: x/.lock: locked by process 7\n" +
-			"try: stop that process first; ls, stat, dump, cat, lookup and verify need no lock\n"},
+			"try: stop that process first; a Go program takes commands if it calls operate.New(node, nil).Listen(); ls, stat, dump, cat, lookup and verify need no lock\n"},
 		{"usage", UsageErrorf("bad flag"), "logtool: bad flag\ntry: logtool ls --help\n"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

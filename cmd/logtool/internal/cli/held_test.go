@@ -283,9 +283,9 @@ func TestTheSocketOfAKilledServerIsHarmless(t *testing.T) {
 	require.Contains(t, s.text(), "command=reindex")
 
 	for hello, answer := range map[string]string{
-		"seglog 1 work\n": "speaks version 2 of the protocol; use the logtool that runs the server", "seglog 3 kafka\n": "speaks version 2",
-		"GET / HTTP/1.1\n": "speaks version 2", "seglog 2 dance\n": "does not know",
-		"seglog 2 store 7\n": "has ended", "seglog 2 work\n\x03abc": "ok\n",
+		"seglog 1 work\n": "speaks version 3 of the protocol; use the logtool that runs the server", "seglog 4 kafka\n": "speaks version 3",
+		"GET / HTTP/1.1\n": "speaks version 3", "seglog 3 dance\n": "does not know",
+		"seglog 3 store 7\n": "has ended", "seglog 3 work\n\x03abc": "ok\n",
 	} {
 		conn, err := new(net.Dialer).DialContext(context.Background(), "unix", socket)
 		require.NoError(t, err)

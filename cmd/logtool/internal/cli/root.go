@@ -20,6 +20,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/dump"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/erase"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/handover"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/jobs"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/pack"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/probe"
@@ -46,6 +47,7 @@ func commandPackages() []func(*app.App) []*cobra.Command {
 		dump.Commands,
 		erase.Commands,
 		handover.Commands,
+		jobs.Commands,
 		offsets.Commands,
 		pack.Commands,
 		repair.Commands,

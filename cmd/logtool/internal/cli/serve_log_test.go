@@ -14,7 +14,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
+	"github.com/seglog/seglog/cmd/logtool/internal/servelog"
 	"github.com/seglog/seglog/internal/base/version"
 	"github.com/seglog/seglog/internal/testkit"
 )
@@ -85,7 +85,7 @@ func TestAStartAfterAnOfflineCommandLogsNoRecovery(t *testing.T) {
 
 	dir = testkit.OpenDir(t, dir.Path(), seglog.DirOptions{})
 	var logged bytes.Buffer
-	monitor.LogStart(slog.New(slog.NewTextHandler(&logged, nil)), dir, time.Now(), dir.Partitions())()
+	servelog.LogStart(slog.New(slog.NewTextHandler(&logged, nil)), dir, time.Now(), dir.Partitions())()
 	require.Contains(t, logged.String(), "msg=started")
 	require.NotContains(t, logged.String(), "unclean")
 }

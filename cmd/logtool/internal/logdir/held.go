@@ -8,13 +8,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/control"
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/operate/control"
 )
 
 // HeldHelp is the paragraph of the help that explains changes to a directory that a server holds.
-const HeldHelp = `If "logtool serve" holds a log directory, the commands that change the directory work
-through that server. Run them as the server's user, or as root.`
+const HeldHelp = `If "logtool serve" holds a log directory, or a Go program that takes commands, a change of
+the directory goes through that process. Run the command as its user, or as root.`
 
 // throughServer replaces the first argument with a kafka:// URL, if the command changes a directory that a
 // server holds, and can do that through Kafka's protocol. A dry run only reads the files.

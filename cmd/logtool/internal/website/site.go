@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/internal/broker/certs"
+	"github.com/seglog/seglog/internal/operate/monitor"
 	"github.com/seglog/seglog/server"
 )
 

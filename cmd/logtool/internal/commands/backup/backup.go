@@ -13,11 +13,11 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/control"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/operate/control"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
 )
@@ -117,8 +117,8 @@ func (o *backupOptions) run(ctx context.Context, dir, url string) error {
 		o.app.Notef("the backup was interrupted; run the same command again to continue it")
 		return app.Interrupted(ctx)
 	case errors.As(err, &lock) && filepath.Base(lock.Name) == layout.LockFileName:
-		return app.Hint(err, fmt.Sprintf("stop that process first, or let the server back up while it runs: logtool serve %s --remote %s",
-			typed.ShellWord(dir), shellURL(store)))
+		return app.Hint(err, fmt.Sprintf("stop that process first, or let it make the backup: %s, and a server ships by itself: logtool serve %s --remote %s",
+			app.ListenAdvice, typed.ShellWord(dir), shellURL(store)))
 	case app.IsDamage(err):
 		return app.Hint(oneLine{err}, "logtool verify "+typed.ShellWord(dir))
 	}

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/operate/control"
 	"github.com/seglog/seglog/server/access"
 )
 
@@ -29,7 +31,9 @@ Ctrl-C stops it.
 
 The console counts records exactly, searches and follows them, shows the lag of groups,
 and draws the segments of each partition. "logtool serve --console" has the same pages,
-and can also change topics and groups, and send records.
+and can also change topics and groups, and send records. So can this command with
+--allow-changes, while "logtool serve" or a Go program that takes commands holds the directory.
+Everyone who can open the console then has the rights of your user in that directory.
 
 A non-loopback address requires --tls-cert, and --users or --tls-client-ca. With --users,
 each user logs in, and sees what the ACLs allow.`,
@@ -53,6 +57,8 @@ each user logs in, and sees what the ACLs allow.`,
 	flags.StringVar(&opts.Listener.TLSFiles.ClientCA, "tls-client-ca", "", "require client certificates signed by a CA in `FILE`")
 	flags.BoolVar(&opts.Server.AllowUnauthenticatedNetwork, "allow-unauthenticated-network", false, "allow a non-loopback address without authentication")
 	flags.BoolVar(&opts.Server.AllowUnencryptedNetwork, "allow-unencrypted-network", false, "allow a non-loopback address with passwords but no TLS")
+	flags.BoolVar(&opts.Changes, "allow-changes", false, "make changes through the server or program that holds the directory")
+	cmd.MarkFlagsMutuallyExclusive("allow-changes", "users")
 	cmd.PreRunE = app.RefuseEmpty("a file", "users", "tls-cert", "tls-key", "tls-client-ca")
 	return []*cobra.Command{logdir.ReachesBrokers(logdir.ReadsStoresItself(cmd))}
 }
@@ -68,6 +74,11 @@ func run(cmd *cobra.Command, a *app.App, opts Options, users string) (err error)
 	}
 	if err := checkPath(cmd.Context(), a, opts.Path); err != nil {
 		return err
+	}
+	if opts.Changes {
+		if holder, err := control.Find(opts.Path); holder == nil {
+			return cmp.Or(err, app.Hint(app.UsageErrorf("--allow-changes needs a log directory whose holder takes commands"), app.ListenAdvice))
+		}
 	}
 	c, err := Start(a, opts)
 	if err != nil {

@@ -14,10 +14,9 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
-	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/cmd/logtool/internal/views"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
-	"github.com/seglog/seglog/forward"
+	"github.com/seglog/seglog/internal/operate/monitor"
 	"github.com/seglog/seglog/server"
 )
 
@@ -27,6 +26,8 @@ type Options struct {
 	Address string
 	// Path is what a read-only console shows. It is empty for the console of a server.
 	Path string
+	// Changes lets the console of a Path make changes through the server or program that holds it.
+	Changes bool
 	// Server has the users, the logger, and the permissions for listeners beyond loopback.
 	Server server.Options
 	// Listener has the TLS files. Without SASL, the subject of a client's certificate is the user.
@@ -40,9 +41,9 @@ type Options struct {
 
 // Live is the server whose directory a Console shows and changes.
 type Live struct {
-	Dir       *seglog.Dir
-	Server    *server.Server
-	Forwarder *forward.Forwarder // may be nil
+	Dir     *seglog.Dir
+	Server  *server.Server
+	Subject *monitor.Subject
 }
 
 // maxRequests is how many requests are worked on at once. It bounds the memory of searches.

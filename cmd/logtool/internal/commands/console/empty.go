@@ -16,13 +16,13 @@ import (
 
 // canBeEmptied is false for a topic that is only compacted, from which Kafka's protocol deletes no records.
 func (r *request) canBeEmptied(t *browse.Topic) bool {
-	return offers{r}.DeleteTopic(t.Name) && strings.Contains(r.live.Dir.TopicProperties(t.Name)["cleanup.policy"], "delete")
+	return offers{r}.DeleteTopic(t.Name) && strings.Contains(r.propertiesOf(t)["cleanup.policy"], "delete")
 }
 
 // emptyPage is the preview. Each partition is deleted up to its last stable offset, so a transaction that is still
 // open loses no record.
 func (r *request) emptyPage() (*response, error) {
-	if r.live == nil {
+	if r.broker == "" {
 		return nil, errReadOnly
 	}
 	t, err := r.topic(remove)

@@ -35,14 +35,10 @@ func (r *request) chosen() (func(offsetslog.TopicPartition) bool, error) {
 // again, or the partition is rewound.
 func (r *request) origin(tp offsetslog.TopicPartition, offset int64) string {
 	p := r.partitionOf(tp)
-	if p == nil || r.live == nil {
+	if p == nil || r.broker == "" || r.open(p).Log == nil {
 		return "unknown"
 	}
-	log, err := r.live.Dir.Partition(tp.Topic, tp.Partition)
-	if err != nil {
-		return "unknown"
-	}
-	return fmt.Sprintf("%s/%d", p.Incarnation(r.run), log.LeaderEpochAt(offset-1))
+	return fmt.Sprintf("%s/%d", p.Incarnation(r.run), p.Log.LeaderEpochAt(offset-1))
 }
 
 // postedOffsets returns the offsets of a preview. It refuses one that is followed by an origin which has changed.
@@ -108,7 +104,7 @@ func (r *request) previewReset(g *group) (rows []resetRow, err error) {
 
 // resetGroup commits exactly the offsets that the preview has shown.
 func (r *request) resetGroup() (*response, error) {
-	if r.live == nil {
+	if r.broker == "" {
 		return nil, errReadOnly
 	}
 	g, err := r.groupOfURL()
@@ -148,7 +144,7 @@ type deletion struct {
 }
 
 func (r *request) previewDeletion(g *group) (*deletion, error) {
-	if r.live == nil {
+	if r.broker == "" {
 		return nil, errReadOnly
 	}
 	chosen, err := r.chosen()
@@ -181,7 +177,7 @@ func (r *request) previewDeletion(g *group) (*deletion, error) {
 
 // deleteOffsets deletes the group, or some of its offsets, if they are still those of the preview.
 func (r *request) deleteOffsets() (*response, error) {
-	if r.live == nil {
+	if r.broker == "" {
 		return nil, errReadOnly
 	}
 	g, err := r.groupOfURL()

@@ -35,7 +35,7 @@ func (r *request) coordinator() (_ *offsets.Dir, err error) {
 	if r.offsets != nil {
 		return r.offsets, nil
 	}
-	path := r.path
+	path := cmp.Or(r.broker, r.path)
 	if u, err := kafka.ParseURL(path); err == nil && kafka.IsURL(path) {
 		path = u.Cluster()
 	} else if _, err := r.topics(); err != nil || !r.hasGroups {

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -17,22 +18,38 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/repair"
 	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/operate/monitor"
 	"github.com/seglog/seglog/remote"
 	"github.com/seglog/seglog/server/access"
 )
 
-// problems returns what a running server or broker reports. Files have problems only after a check.
-func (r *request) problems() (all []browse.Finding, err error) {
+// holdersHealth returns the health of the server or program that holds the directory.
+func (r *request) holdersHealth() (monitor.Health, error) {
 	if r.live != nil {
-		for _, p := range monitor.Reasons(r.live.Dir, r.live.Server, r.live.Forwarder) {
-			text, fix := monitor.Advice(p.Cause, p.Text, typed.ShellWord(r.live.Dir.Path()))
-			if p.Cause == "transaction_state" && r.live.Dir.Hooks().RemoteOptions().Store != nil && strings.HasSuffix(fix, " --yes") {
+		return r.live.Subject.Health(), nil
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, 10*time.Second)
+	defer cancel()
+	return r.holder.Health(ctx)
+}
+
+func (r *request) isHeld() bool { return r.live != nil || r.holder != nil }
+
+// problems returns what a running server, program or broker reports. Files have problems only after a check.
+func (r *request) problems() (all []browse.Finding, err error) {
+	if r.isHeld() {
+		h, err := r.holdersHealth()
+		if err != nil {
+			r.notef("The process that holds the directory does not report its health: %v", err)
+		}
+		for _, p := range h.Problems {
+			text, fix := monitor.Advice(p.Cause, p.Text, typed.ShellWord(r.source()))
+			if p.Cause == "transaction_state" && r.live != nil && r.live.Dir.Hooks().RemoteOptions().Store != nil && strings.HasSuffix(fix, " --yes") {
 				fix += " --remote URL" // the server is stopped for this repair, and cannot lend its store
 			}
 			all = append(all, browse.Finding{Severity: "damage", Where: p.Cause, Text: text, Fix: fix})
@@ -165,9 +182,12 @@ func (r *request) healthPage() (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := data{"Problems": problems, "Running": r.live != nil || kafka.IsURL(r.path), "HasFiles": r.live != nil || !kafka.IsURL(r.path)}
+	d := data{"Problems": problems, "Running": r.isHeld() || kafka.IsURL(r.path), "HasFiles": r.live != nil || !kafka.IsURL(r.path)}
+	if r.isHeld() {
+		h, _ := r.holdersHealth() // problems has reported the error
+		d["Warnings"] = h.Warnings
+	}
 	if r.live != nil {
-		d["Warnings"] = monitor.Warnings(r.live.Dir)
 		d["Scrub"], d["Heartbeat"] = r.live.Dir.ScrubStats(), r.live.Dir.Heartbeat().Interval
 	}
 	if r.query.Has("check") && d["HasFiles"] == true {

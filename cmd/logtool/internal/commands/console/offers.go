@@ -11,12 +11,12 @@ import (
 type offers struct{ r *request }
 
 func (o offers) on(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) bool {
-	return o.r.live != nil && o.r.may(op, resource, name)
+	return o.r.broker != "" && o.r.may(op, resource, name)
 }
 
 func (o offers) onSomeTopic(op kmsg.ACLOperation) bool {
 	users := o.r.Server.Security.Users
-	return o.on(op, onTopic, "") || o.r.live != nil && users.Policy().AllowsSome(o.r.client, op, onTopic)
+	return o.on(op, onTopic, "") || o.r.broker != "" && users.Policy().AllowsSome(o.r.client, op, onTopic)
 }
 
 func (o offers) CreateTopic() bool {
@@ -43,5 +43,5 @@ func (o offers) DeleteGroup(group string) bool { return o.on(remove, onGroup, gr
 
 // ChangeOffsetsIn is true for every topic in a read-only console, which shows only previews.
 func (o offers) ChangeOffsetsIn(topic string) bool {
-	return o.r.live == nil || o.on(read, onTopic, topic)
+	return o.r.broker == "" || o.on(read, onTopic, topic)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/operate/control"
 	"github.com/seglog/seglog/server/access"
 )
 
@@ -53,7 +54,9 @@ type request struct {
 	http   *http.Request
 	query  url.Values
 	client access.Client
-	live   *Live // nil in a read-only console
+	live   *Live           // nil in the console of a Path
+	holder *control.Client // of the server or program that holds the Path, or nil
+	broker string          // the URL through which changes go; "" in a read-only console
 
 	counting  browse.Counting
 	exporting *browse.Export // nil in its first step
@@ -191,7 +194,7 @@ func (r *request) useServer() (err error) {
 	s.run = r.app.Fork(ctx, &s.notes)
 	s.run.Remote = r.live.Dir.Hooks().RemoteOptions().Store
 	s.path = logdir.Through(s.run, "server.invalid", func(context.Context, string) (net.Conn, error) { return r.live.Server.Dial(r.client), nil })
-	r.ctx, r.session = ctx, s
+	r.ctx, r.session, r.broker = ctx, s, s.path
 	r.closers = append(r.closers, r.using.Done, cancel, func() { unlink() }, s.run.Close)
 	return nil
 }
@@ -222,6 +225,10 @@ func (r *request) usePath() (err error) {
 	})
 	for _, text := range r.app.ArgumentWarnings {
 		r.notef("%s", text)
+	}
+	r.holder, _ = control.Find(r.opts.Path) // another user can still read
+	if r.holder != nil && r.opts.Changes {
+		r.broker = logdir.Through(s.run, "server.invalid", r.holder.DialKafka)
 	}
 	return r.surveyBrokers()
 }
@@ -266,14 +273,14 @@ func (c *Console) keep(s *session) {
 	})
 }
 
-var errReadOnly = errors.New("this console is read-only; logtool serve --console can make changes")
+var errReadOnly = errors.New("this console is read-only; logtool serve --console can make changes, and so can --allow-changes while a server or program holds the directory")
 
 // connect returns the client through which a request makes changes.
 func (r *request) connect() (*kafka.Client, error) {
-	if r.live == nil {
+	if r.broker == "" {
 		return nil, errReadOnly
 	}
-	return logdir.ConnectWhole(r.run, r.path)
+	return logdir.ConnectWhole(r.run, r.broker)
 }
 
 // logChange records who has changed what.

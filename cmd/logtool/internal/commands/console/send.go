@@ -27,7 +27,7 @@ func (r *request) sendPage() (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.live == nil {
+	if r.broker == "" {
 		return nil, errReadOnly
 	}
 	if !(offers{r}).SendAgain() {

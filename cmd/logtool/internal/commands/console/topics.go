@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
@@ -34,18 +35,32 @@ func (r *request) settings(t *browse.Topic) (all []kafka.Setting, err error) {
 		byTopic, err := first.Broker.Client.Settings(r.ctx, t.Name)
 		return byTopic[t.Name], err
 	}
-	var values, own map[string]string
-	switch {
-	case r.live != nil:
-		values, own = r.live.Dir.TopicProperties(t.Name), r.live.Dir.TopicSettings(t.Name)
-	case first.Home != nil && first.Home.Open() == nil:
-		values, own = first.Home.Logs.TopicProperties(t.Name), first.Home.Logs.TopicSettings(t.Name)
+	values, own := r.propertiesOf(t), map[string]string{}
+	if dir := r.dirOf(t); dir != nil {
+		own = dir.TopicSettings(t.Name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		value, isOwn := own[name]
 		all = append(all, kafka.Setting{Name: name, Value: cmp.Or(value, values[name]), Own: isOwn})
 	}
 	return all, nil
+}
+
+// dirOf returns the directory that knows the settings of a topic, or nil.
+func (r *request) dirOf(t *browse.Topic) *seglog.Dir {
+	if home := t.Partitions[0].Home; r.live != nil {
+		return r.live.Dir
+	} else if home != nil && home.Open() == nil {
+		return home.Logs
+	}
+	return nil
+}
+
+func (r *request) propertiesOf(t *browse.Topic) map[string]string {
+	if dir := r.dirOf(t); dir != nil {
+		return dir.TopicProperties(t.Name)
+	}
+	return nil
 }
 
 // listedTopics returns the topics that the filter of a list selects, and the number of hidden internal ones.
@@ -147,7 +162,7 @@ func (r *request) settingsPage() (*response, error) {
 }
 
 func (r *request) newTopicPage() (*response, error) {
-	if r.live == nil {
+	if r.broker == "" {
 		return nil, errReadOnly
 	}
 	if !(offers{r}).CreateTopic() {

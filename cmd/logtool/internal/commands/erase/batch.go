@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/cmd/logtool/internal/control"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/operate/control"
 )
 
 // This file erases from the partitions of a log directory in one call, so that the keys are prepared and sent only once.

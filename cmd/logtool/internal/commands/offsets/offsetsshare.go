@@ -13,12 +13,12 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/control"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/cluster/dirtopics"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/operate/control"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/share"

@@ -16,8 +16,9 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/operate/control"
+	"github.com/seglog/seglog/internal/operate/monitor"
 )
 
 const healthTimeout = 5 * time.Second
@@ -27,22 +28,23 @@ func Commands(a *app.App) []*cobra.Command { return []*cobra.Command{newHealthCo
 
 func newHealthCommand(a *app.App) *cobra.Command {
 	return logdir.ReachesBrokers(&cobra.Command{
-		Use:   "health URL",
+		Use:   "health DIR|URL",
 		Short: "ask a running server whether it is healthy",
 		Long: `Ask a running server whether it is healthy. Print "ok", or each reason why it is not.
 
-http://HOST:PORT is the --metrics address of logtool serve. That server reports every cause,
-such as a full disk, a damaged segment or a failing backup. With --standby it also reports its role.
-Its warnings, such as a group that retention has overtaken, do not change the exit status.
+DIR is a log directory that logtool serve holds, or a Go program that takes commands.
+http://HOST:PORT is the --metrics address of logtool serve. Both report every cause, such as
+a full disk, a damaged segment or a failing backup. With --standby the address also has the role.
+Warnings, such as a group that retention has overtaken, do not change the exit status.
 
 kafka://HOST:PORT works with any broker, but checks only what a client can see: the login
 succeeds, each broker answers at its advertised address, and each partition has a leader.
 
 A server that does not answer within --timeout, here 5s by default, is unhealthy.`,
-		Example:           "  logtool health http://127.0.0.1:9404\n  logtool health kafka://localhost:9092",
+		Example:           "  logtool health data\n  logtool health http://127.0.0.1:9404\n  logtool health kafka://localhost:9092",
 		GroupID:           app.GroupCheck,
-		Args:              app.OneArg("URL"),
-		ValidArgsFunction: app.CompleteOnce(),
+		Args:              app.OneArg("DIR or URL"),
+		ValidArgsFunction: app.CompleteDirs,
 		Annotations:       app.ExitStatus("0 healthy, 1 unhealthy or unreachable, 2 usage."),
 		RunE:              func(cmd *cobra.Command, args []string) error { return checkHealth(cmd.Context(), a, args[0]) },
 	})
@@ -55,6 +57,8 @@ func checkHealth(ctx context.Context, a *app.App, target string) error {
 	var err error
 	if kafka.IsURL(target) {
 		reasons, err = askBroker(ctx, a, target)
+	} else if info, absent := a.FS.Stat(target); absent == nil && info.IsDir() {
+		reasons, err = askHolder(ctx, a, target, &warnings)
 	} else {
 		reasons, err = askMonitor(ctx, a, target, &role, &warnings)
 	}
@@ -94,6 +98,27 @@ func checkHealth(ctx context.Context, a *app.App, target string) error {
 	return err
 }
 
+// askHolder asks the server or program that holds a directory.
+func askHolder(ctx context.Context, a *app.App, dir string, warnings *[]string) (reasons []string, err error) {
+	holder, err := control.Find(dir)
+	if holder == nil {
+		return nil, cmp.Or(err, fmt.Errorf("no server or program answers in %s; %s", dir, app.ListenAdvice))
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+	h, err := holder.Health(ctx)
+	if err != nil && ctx.Err() != nil {
+		return nil, fmt.Errorf("%s: no answer within %v", dir, a.Timeout)
+	}
+	for _, p := range h.Problems {
+		reasons = append(reasons, p.Text)
+	}
+	for _, p := range h.Warnings {
+		*warnings = append(*warnings, p.Text)
+	}
+	return reasons, err
+}
+
 func askBroker(ctx context.Context, a *app.App, target string) (reasons []string, err error) {
 	c, err := logdir.ConnectWhole(a, target)
 	if err != nil {
@@ -111,7 +136,7 @@ func askBroker(ctx context.Context, a *app.App, target string) (reasons []string
 func askMonitor(ctx context.Context, a *app.App, target string, role *string, warnings *[]string) (reasons []string, err error) {
 	u, err := url.Parse(target)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
-		return nil, app.UsageErrorf("want http://HOST:PORT of --metrics, or kafka://HOST:PORT")
+		return nil, app.UsageErrorf("want a log directory, http://HOST:PORT of --metrics, or kafka://HOST:PORT")
 	}
 	if u.Path == "" || u.Path == "/" || u.Path == "/metrics" { // logtool serve prints the last
 		u.Path = "/healthz"

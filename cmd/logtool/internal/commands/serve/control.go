@@ -2,17 +2,20 @@ package serve
 
 import (
 	"errors"
+	"sync/atomic"
 
-	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/cmd/logtool/internal/control"
+	"github.com/seglog/seglog/internal/operate/control"
+	"github.com/seglog/seglog/internal/operate/monitor"
 	"github.com/seglog/seglog/server"
 )
 
 // takeCommands lets logtool change the directory through this server. Without the socket, the server still
 // serves its clients.
-func (s *serve) takeCommands(dir *seglog.Dir, srv *server.Server, config server.Config) (stop func()) {
-	commands, err := control.Listen(dir, control.Options{
+func (s *serve) takeCommands(srv *server.Server, config server.Config, subject *atomic.Pointer[monitor.Subject]) (stop func()) {
+	commands, err := control.Listen(srv.Transactions(), control.Options{
 		Logger: config.Server.Logger, MapBytes: config.Dir.Cleaner.MapBytes, ForwardedTo: s.forward.clusterOf,
+		Health: func() monitor.Health { return subject.Load().Health() },
+		Server: func() (*server.Server, func(), error) { return srv, func() {}, nil },
 	})
 	if err != nil {
 		if !errors.Is(err, errors.ErrUnsupported) {
@@ -20,7 +23,5 @@ func (s *serve) takeCommands(dir *seglog.Dir, srv *server.Server, config server.
 		}
 		return func() {}
 	}
-	// logtool ignores the address, but the protocol needs one. The listener ends only with the server.
-	go srv.ServeListener(commands.Kafka(), server.ListenerOptions{Advertise: "localhost:9092", Trusted: true})
 	return commands.Close
 }

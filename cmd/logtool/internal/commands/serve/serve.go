@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,9 +19,11 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/front"
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
+	"github.com/seglog/seglog/cmd/logtool/internal/servelog"
 	"github.com/seglog/seglog/forward"
 	"github.com/seglog/seglog/internal/broker/tuning"
+	"github.com/seglog/seglog/internal/operate/monitor"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/server"
 )
 
@@ -162,7 +165,7 @@ The server logs to stderr. -v logs every request.`,
 
 func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 	if s.logFormat.Value == "json" {
-		s.app.Stderr = monitor.JSONLog{To: s.app.Stderr}
+		s.app.Stderr = servelog.JSONLog{To: s.app.Stderr}
 	}
 	if err := s.test.checkFlags(); err != nil {
 		return err
@@ -186,7 +189,7 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 	if err := s.checkForwarding(cmd); err != nil {
 		return err
 	}
-	hooks := server.Config{Server: server.Options{Logger: s.logger(slog.LevelInfo)}}
+	hooks := server.Config{Dir: seglog.DirOptions{FS: vfs.Watched(nil)}, Server: server.Options{Logger: s.logger(slog.LevelInfo)}}
 	watcher, err := s.startMonitor(&hooks)
 	if err != nil {
 		return err
@@ -320,15 +323,17 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 	if err := s.createStartTopics(dir, srv, config); err != nil {
 		return errors.Join(err, shutDown(log, srv, stopPatience))
 	}
-	stopCommands := s.takeCommands(dir, srv, config)
-	f := s.newFront(dir, srv, config, watcher)
+	var subject atomic.Pointer[monitor.Subject]
+	subject.Store(monitor.OfServer(srv, nil))
+	stopCommands := s.takeCommands(srv, config, &subject)
+	f := s.newFront(dir, srv, config, watcher, &subject)
 	f.Sockets, f.Failed = sockets, end
 	if err := f.Open(); err != nil {
 		stopCommands()
 		return errors.Join(err, shutDown(log, srv, stopPatience))
 	}
 	resumeRetention()
-	recovered := monitor.LogStart(log, dir, began, found)
+	recovered := servelog.LogStart(log, dir, began, found)
 	s.announce(dir.Path(), f.Sockets, config.Listeners)
 	s.notifyReady()
 	err = s.awaitEnd(ctx, f, ended)
@@ -349,16 +354,17 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 	return errors.Join(err, shutDown(log, srv, stopPatience))
 }
 
-func (s *serve) newFront(dir *seglog.Dir, srv *server.Server, config server.Config, watcher *monitor.Monitor) *front.Front {
+func (s *serve) newFront(dir *seglog.Dir, srv *server.Server, config server.Config, watcher *monitor.Monitor, subject *atomic.Pointer[monitor.Subject]) *front.Front {
 	f := &front.Front{Dir: dir, Server: srv, Listeners: config.Listeners, Logger: config.Server.Logger}
 	f.Bind = func() ([]net.Listener, error) { return s.bindAll(config) }
 	f.Forward = func() (*forward.Forwarder, error) { return s.startForwarding(dir, srv, f.Logger) }
 	f.Opened = func() {
-		watcher.Serving(dir, srv, f.Forwarder)
-		s.console.running.Serving(console.Live{Dir: dir, Server: srv, Forwarder: f.Forwarder})
+		subject.Store(monitor.OfServer(srv, f.Forwarder))
+		watcher.Serving(subject.Load())
+		s.console.running.Serving(console.Live{Dir: dir, Server: srv, Subject: subject.Load()})
 	}
 	f.Closing = func() {
-		watcher.Suspended(dir, srv)
+		watcher.Suspended(srv)
 		s.console.running.Stopping()
 	}
 	return f
@@ -378,7 +384,7 @@ func (s *serve) bindAll(config server.Config) (sockets []net.Listener, err error
 }
 
 func (s *serve) notifyReady() {
-	if err := monitor.NotifyReady(); err != nil {
+	if err := servelog.NotifyReady(); err != nil {
 		s.app.Warnf("cannot notify systemd that the server is ready: %v", err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/listeners"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
+	"github.com/seglog/seglog/cmd/logtool/internal/servelog"
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -233,7 +233,7 @@ func (s *serve) logger(level slog.Level) *slog.Logger {
 	case s.app.Quiet:
 		level = slog.LevelError
 	}
-	if log, ok := s.app.Stderr.(monitor.JSONLog); ok {
+	if log, ok := s.app.Stderr.(servelog.JSONLog); ok {
 		return log.Logger(level)
 	}
 	return slog.New(slog.NewTextHandler(s.app.Stderr, &slog.HandlerOptions{Level: level}))
@@ -245,7 +245,7 @@ func (s *serve) dirLogger() *slog.Logger {
 	if s.app.Verbose {
 		return s.logger(slog.LevelDebug)
 	}
-	return slog.New(monitor.OnlyDeletions{Handler: s.logger(slog.LevelInfo).Handler()})
+	return slog.New(servelog.OnlyDeletions{Handler: s.logger(slog.LevelInfo).Handler()})
 }
 
 // protect runs the safety checks on an existing directory, before the server changes anything in it.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/cmd/logtool/internal/testcontrol"
 	"github.com/seglog/seglog/internal/broker/testbroker"
+	"github.com/seglog/seglog/internal/operate/monitor"
 	"github.com/seglog/seglog/server"
 )
 

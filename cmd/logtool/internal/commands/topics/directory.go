@@ -75,7 +75,7 @@ func (c *change) inDirectory(create bool, do func(*kafka.Client) error) (err err
 	c.app.Verbosef("opening %s for writing", c.where)
 	dir, err := seglog.OpenDir(c.where, opts)
 	if errors.Is(err, seglog.ErrLocked) {
-		return app.Hint(err, "kafka://HOST:PORT of the running broker in place of the directory")
+		return app.Hint(err, "kafka://HOST:PORT of the running broker in place of the directory; "+app.ListenAdvice)
 	} else if err != nil {
 		return err
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
-	"github.com/seglog/seglog/cmd/logtool/internal/control"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/retention"
+	"github.com/seglog/seglog/internal/operate/control"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/offsetslog"
 )
