@@ -142,11 +142,12 @@ type queueRun struct {
 // task is a job, and the record in Topic or in a retry topic that it came from.
 type task struct {
 	Job
-	due     time.Time
-	rest    time.Duration // of a chosen delay, after `due`
-	failure string        // of the last attempt
-	from    *Batch        // without its records
-	offset  int64
+	due      time.Time
+	rest     time.Duration // of a chosen delay, after `due`
+	failure  string        // of the last attempt
+	revision string        // see headerRevision
+	from     *Batch        // without its records
+	offset   int64
 }
 
 func (r *queueRun) run(outer context.Context, store Coordinator) (err error) {
@@ -271,7 +272,11 @@ func (r *queueRun) isRemoved(ctx context.Context, t *task) (bool, error) {
 	if err != nil { // a retry does not need its original partition
 		return false, waiting.Err(ctx)
 	}
-	return original.Hooks().Invalidations().HasErased(t.Offset), nil
+	if !original.Hooks().Invalidations().HasErased(t.Offset) {
+		return false, nil
+	}
+	replaced, recreated := original.ReplacedSince(t.revision) // then another record has had that offset
+	return !recreated && t.Offset < replaced, nil
 }
 
 func (r *queueRun) attempt(ctx context.Context, job *Job) (err error) {

@@ -17,7 +17,8 @@ import (
 
 // This file has an operator's calls on a Queue. They need only its Topic and Group, and it may be running.
 
-// QueueStats are the counts of a Queue. They leave out transaction markers and aborted records.
+// QueueStats are the counts of a Queue. They leave out transaction markers, and the aborted records before the first open
+// transaction.
 type QueueStats struct {
 	// Depth counts the jobs from the committed offsets on, including those that wait for a retry.
 	Depth int64
@@ -48,9 +49,9 @@ func countUnread(ctx context.Context, dir *seglog.Dir, store Coordinator, group 
 		if err != nil {
 			return 0, err
 		}
-		n, err := log.Count(ctx, within(log, c.Offset), nil)
+		n, err := countFrom(ctx, log, c.Offset)
 		if errors.Is(err, seglog.ErrOffsetOutOfRange) { // the queue has just deleted finished retries
-			n, err = log.Count(ctx, seglog.FromStart, nil)
+			n, err = countFrom(ctx, log, c.Offset)
 		}
 		if err != nil {
 			return 0, err
@@ -58,6 +59,22 @@ func countUnread(ctx context.Context, dir *seglog.Dir, store Coordinator, group 
 		sum += n
 	}
 	return sum, nil
+}
+
+// countFrom also counts the records that wait for an open transaction.
+func countFrom(ctx context.Context, log *seglog.Log, from int64) (int64, error) {
+	stable, err := log.LastStableOffset()
+	if err != nil {
+		return 0, err
+	}
+	var decided int64
+	if from = within(log, from); from < stable {
+		if decided, err = log.Count(ctx, from, &seglog.IterOptions{To: stable}); err != nil {
+			return 0, err
+		}
+	}
+	undecided, err := log.Count(ctx, max(from, stable), &seglog.IterOptions{Isolation: seglog.ReadUncommitted})
+	return decided + undecided, err
 }
 
 func within(log *seglog.Log, offset int64) int64 {

@@ -32,6 +32,8 @@ func (h *house) deadLetters(q Queue) (letters []map[string]string) {
 		for _, header := range r.Headers {
 			letter[header.Key] = string(header.Value)
 		}
+		require.NotEmpty(h.t, letter[headerRevision])
+		delete(letter, headerRevision)
 		letters = append(letters, letter)
 	}
 	return letters

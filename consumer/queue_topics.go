@@ -27,10 +27,11 @@ const (
 	HeaderOffset    = headerPrefix + "offset"    // of the original record
 	HeaderTimestamp = headerPrefix + "timestamp" // of the original record
 
-	headerDue     = headerPrefix + "due"  // of a retry, in milliseconds since the epoch
-	headerRest    = headerPrefix + "rest" // of a retry: the milliseconds that it must wait after that, if any
-	headerVersion = headerPrefix + "version"
-	headerPrefix  = "seglog.queue."
+	headerDue      = headerPrefix + "due"      // of a retry, in milliseconds since the epoch
+	headerRest     = headerPrefix + "rest"     // of a retry: the milliseconds that it must wait after that, if any
+	headerRevision = headerPrefix + "revision" // of the original partition, at which it had the original record
+	headerVersion  = headerPrefix + "version"
+	headerPrefix   = "seglog.queue."
 )
 
 func (q Queue) retryPrefix() string { return topicconfig.RetryPrefix(q.Topic, q.Group) }
@@ -217,6 +218,10 @@ func (r *queueRun) putBack(ctx context.Context, t *task, attempts int, w wait) e
 	add(HeaderPartition, job.Partition)
 	add(HeaderOffset, job.Offset)
 	add(HeaderTimestamp, job.Timestamp)
+	if log, err := r.dir.Partition(t.Topic, t.Partition); err == nil && t.from.Topic == r.Topic {
+		t.revision = log.Revision(t.Offset + 1)
+	}
+	add(headerRevision, t.revision)
 	add(headerVersion, 1)
 	topic := r.DeadLetterTopic()
 	if w.lane > 0 {
@@ -260,6 +265,8 @@ func (r *queueRun) fill(t *task, b *Batch, rec *seglog.Record) {
 		}
 		if h.Key == HeaderError {
 			t.failure = string(h.Value)
+		} else if h.Key == headerRevision && b.Topic != r.Topic {
+			t.revision = string(h.Value)
 		}
 		n, err := strconv.ParseInt(string(h.Value), 10, 64)
 		if err != nil || b.Topic == r.Topic {

@@ -190,6 +190,15 @@ func TestQueuesAndJobsAreCountedAndDeadLettersSentBackOnce(t *testing.T) {
 		run(2 * time.Minute)
 		expect(0, 3)
 
+		require.NoError(t, node.Dir().DeletePartition(q.Topic, 0))
+		again := try(node.Dir().EnsurePartition(q.Topic, 0))
+		try(again.Append([]seglog.Record{{Key: []byte("another")}}, nil))
+		try(again.Erase(ctx, &seglog.EraseOptions{Keys: [][]byte{[]byte("another")}}))
+		tx := try(try(node.Transactions().Init(ctx, "slow", 0)).Begin(ctx))
+		try(tx.Append(ctx, q.Topic, 0, seglog.Record{}, seglog.Record{}))
+		expect(2, 3)
+		require.NoError(t, tx.Abort(ctx))
+
 		works.Store(true)
 		time.AfterFunc(time.Second, func() { assert.EqualValues(t, 3, try(q.SendBack(ctx, node.Transactions()))) })
 		run(2 * time.Second)
