@@ -122,7 +122,7 @@ func (w *waitingJobs) plan(ctx context.Context, rows []*row, refused map[txn.Top
 func (w *waitingJobs) refuseFull(ctx context.Context, d *delivery, refused map[txn.TopicPartition]error) bool {
 	before := len(refused)
 	for _, tp := range d.partitions {
-		if log, err := w.dir.Partition(tp.Topic, tp.Partition); err == nil && d.targets[tp].isBounded {
+		if log, err := w.dir.Hooks().Partition(tp.Topic, tp.Partition); err == nil && d.targets[tp].isBounded {
 			briefly, cancel := context.WithTimeout(ctx, time.Millisecond)
 			if errors.Is(log.Hooks().WaitForRoom(briefly, record.HeaderSize+int(d.targets[tp].size)), seglog.ErrFull) {
 				refused[tp] = seglog.ErrFull
@@ -193,7 +193,7 @@ func (w *waitingJobs) note(state *latest.State[struct{}], _ []string) {
 	for r := range state.Untimed() {
 		_, cause := read(w.log, r)
 		w.untimed = r
-		w.report(r, "time", "a job has no valid time, and will never be delivered; cancel it, or put it again", cause)
+		w.report(r, "time", "a job has no valid time, and will never be delivered; logtool jobs list names it; cancel it, or put it again", cause)
 		return
 	}
 }

@@ -165,7 +165,7 @@ func batchTo(dir *seglog.Dir, tp txn.TopicPartition) (*batch, error) {
 	if tp.Topic == Topic || erasure.IsInternal(tp.Topic) {
 		return nil, &seglog.OptionError{Field: "Job.Topic", Value: tp.Topic, Want: "a topic that is not internal"}
 	}
-	if _, err := dir.Partition(tp.Topic, tp.Partition); err != nil {
+	if _, err := dir.Hooks().Partition(tp.Topic, tp.Partition); err != nil {
 		return nil, err
 	}
 	return batchFor(dir, tp.Topic), nil

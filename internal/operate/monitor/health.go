@@ -200,6 +200,9 @@ func (s *Subject) failedPartitions() (errs []error) {
 func (s *Subject) damagedPartitions() (errs []error) {
 	samePartition := func(a, b seglog.SegmentDamage) bool { return a.Topic == b.Topic && a.Partition == b.Partition }
 	for _, d := range slices.CompactFunc(s.dir.Damage(), samePartition) {
+		if s.scheduler != nil && s.dir.Hooks().RefuseGiven(d.Topic, d.Partition) != nil {
+			d.Problem += "; stop the program, which uses it"
+		}
 		errs = append(errs, fmt.Errorf("%s-%d is damaged: %s; run: %s", d.Topic, d.Partition, d.Problem, d.Command))
 	}
 	return errs

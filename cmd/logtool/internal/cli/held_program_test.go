@@ -176,6 +176,7 @@ func TestTheConsoleChangesTheDirectoryOfAProgram(t *testing.T) {
 		response, body := b.request(path, form(pairs...))
 		require.Less(t, response.StatusCode, http.StatusBadRequest, wordsOfPage(body))
 	}
+	require.NotContains(t, b.get("/topics"), "Read-only")
 	post("/new-topic", "name", "new")
 	require.DirExists(t, filepath.Join(data, "new-0"))
 	post("/topics/new/delete", "confirm", "new")

@@ -172,7 +172,11 @@ func (o *compactOptions) compact(ctx context.Context, s *logdir.Selection, t log
 	if server, err := o.ServerOf(t); err != nil {
 		return res, err
 	} else if server != nil {
-		return server.Compact(ctx, t.Dir, opts, progress.Update)
+		res, err = server.Compact(ctx, t.Dir, opts, progress.Update)
+		if errors.Is(err, seglog.ErrOption) && o.Forces(t) { // it compacts only a compacted topic
+			err = app.Hint(err, "the same command, after you have stopped the process that holds the directory")
+		}
+		return res, err
 	}
 	log, err := o.open(s, t)
 	if err != nil {

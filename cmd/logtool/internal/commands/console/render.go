@@ -32,7 +32,8 @@ func (r *request) page(name, title string, d data) (*response, error) {
 		found := r.checks.Found(r.run.FS, func(log string) bool { return r.opened[log] })
 		d["Damage"] = found[:min(len(found), maxNotes)]
 	}
-	d["Writable"], d["Pending"], d["Version"] = r.opts.Path == "", r.counting.Pending, version.Number
+	d["Writable"], d["Pending"], d["Version"] = r.opts.Path == "" || r.broker != "", r.counting.Pending, version.Number
+	d["OfServer"] = r.opts.Path == ""
 	d["May"], d["Token"], d["Once"] = offers{r}, r.Token(r.client.User), rand.Text()
 	if r.Server.Security.Users != nil && r.session != nil {
 		d["User"] = r.client.User
