@@ -1,6 +1,7 @@
 package partitionlist
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -25,7 +26,13 @@ type Log struct {
 }
 
 func (l Log) line() string {
-	return fmt.Sprintf("%s %016x\n", l.Name, binary.BigEndian.Uint64(l.ID[:8])^binary.BigEndian.Uint64(l.ID[8:]))
+	return fmt.Sprintf("%s %016x\n", hashOf(l.Name), binary.BigEndian.Uint64(l.ID[:8])^binary.BigEndian.Uint64(l.ID[8:]))
+}
+
+// hashOf stands for a name, which must leave the disk with its partition.
+func hashOf(name string) string {
+	sum := sha256.Sum256([]byte(name))
+	return fmt.Sprintf("%x", sum[:8])
 }
 
 // DeletedLogs is the content of the file. It is searched as text, so a damaged line matches nothing.
@@ -43,7 +50,9 @@ func ReadDeletedLogs(fsys vfs.FS, dir string) (DeletedLogs, error) {
 }
 
 // HasName reports whether any log of this name was deleted.
-func (d DeletedLogs) HasName(name string) bool { return strings.Contains(string(d), "\n"+name+" ") }
+func (d DeletedLogs) HasName(name string) bool {
+	return d != "" && strings.Contains(string(d), "\n"+hashOf(name)+" ")
+}
 
 // Has reports whether the log was deleted.
 func (d DeletedLogs) Has(l Log) bool { return strings.Contains(string(d), "\n"+l.line()) }

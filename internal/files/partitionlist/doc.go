@@ -59,8 +59,9 @@
 // may also have interrupted the deletion or a new creation, or a broker or a single Log may have created the folder.
 // Since 0.11.0, this file tells the first case from the others.
 //
-// Its first line is "version 1". Each other line has a name, which may recur, a space and 16 hex digits: the XOR of the two
-// halves of the topic id or, without one, the origin of the log; see package manifest. A damaged line matches no folder.
+// Its first line is "version 1". Each other line has two words of 16 hex digits. The first, which may recur, is the start of
+// the SHA-256 of the folder's name. The second is the XOR of the two halves of the topic id or, without one, the origin of
+// the log; see package manifest. A damaged line matches no folder.
 //
 // A line is added when the rename of the partition's folder is durable. It is dropped before the partition is created
 // again with that topic id, and by "logtool repair --force". The file is replaced atomically, and keeps the last 4,096
