@@ -37,11 +37,11 @@ func TestThePresetsDifferFromZeroOptionsOnlyInSizesAndDelays(t *testing.T) {
 	require.NoError(t, err)
 
 	a, b := zero.Dir().Options(), preset.Dir().Options()
-	a.Logger, a.Log.Logger = b.Logger, b.Log.Logger // each Dir wraps the logger
+	a.Logger, a.Log.Logger, a.FS, a.Log.FS = b.Logger, b.Log.Logger, b.FS, b.Log.FS // each Node wraps them
 	require.Equal(t, []string{"SegmentBytes", "FileDeleteDelay"}, differences(a.Log, b.Log))
 	// The journal changes only how long a sync takes.
 	require.Equal(t, []string{"Log", "AutoJournal", "InitialTaskDelay"}, differences(a, b))
-	require.Equal(t, []string{"InitialRebalanceDelay"}, differences(zero.Groups().Options(), preset.Groups().Options()))
+	require.Equal(t, []string{"InitialRebalanceDelay", "Topics"}, differences(zero.Groups().Options(), preset.Groups().Options())) // Topics are its own
 	require.Empty(t, differences(zero.Transactions().Options(), preset.Transactions().Options()))
 	require.NoError(t, zero.Close())
 	require.NoError(t, preset.Close())
