@@ -113,7 +113,7 @@ func TestDeletingManyPartitionsWritesTheSharedFilesOnce(t *testing.T) {
 	fewSyncs, _ := written(3)
 	syncs, bytes := written(60)
 	require.Equal(t, fewSyncs, syncs)
-	require.Less(t, bytes, int64(60*150), "a tombstone and a note for each partition")
+	require.Less(t, bytes, int64(60*200), "a tombstone, a note and an identity for each partition")
 }
 
 func TestInvalidMultiPartitionChangeIsRejectedEntirely(t *testing.T) {
