@@ -219,6 +219,8 @@ func (p *program) runMonth(month int) (c costs) {
 		for _, path := range paths {
 			if filepath.Base(path) == "seglog.manifest" { // it is rewritten after some hundred edits
 				require.Less(p, testkit.FileSize(p, path), int64(32<<10))
+			} else if filepath.Base(path) == "seglog.deleted-logs" { // it reaches its limit of 4,096 lines after years
+				require.Less(p, testkit.FileSize(p, path), int64(140<<10))
 			} else {
 				size += testkit.FileSize(p, path)
 			}
