@@ -210,7 +210,7 @@ func TestQueuesAndJobsAreCountedAndDeadLettersSentBackOnce(t *testing.T) {
 func TestClientsShareTheGroupsOfANode(t *testing.T) {
 	ctx, node := t.Context(), open(t, t.TempDir(), nil, slog.DiscardHandler)
 	log := try(node.Dir().EnsurePartition("orders", 0))
-	for round, protocol := range []context.Context{ctx, context.WithValue(ctx, "opt_in_kafka_next_gen_balancer_beta", true)} { //lint:ignore SA1029 franz-go's key
+	for round, protocol := range []kgo.Opt{kgo.Balancers(kgo.RangeBalancer()), kgo.ServerSideBalancer()} {
 		try(log.Append([]seglog.Record{{Value: []byte("before")}}, nil))
 		srv := try(server.NewOn(node, server.Options{}))
 		_, err := server.NewOn(node, server.Options{})
@@ -218,7 +218,7 @@ func TestClientsShareTheGroupsOfANode(t *testing.T) {
 		op, listener := operate.New(node, srv), try(net.Listen("tcp", "127.0.0.1:0"))
 		go srv.Serve(listener)
 
-		client := try(kgo.NewClient(kgo.WithContext(protocol), kgo.SeedBrokers(listener.Addr().String()), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders")))
+		client := try(kgo.NewClient(protocol, kgo.SeedBrokers(listener.Addr().String()), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders")))
 		records := client.PollRecords(ctx, 1).Records()
 		require.EqualValues(t, 2*round, records[0].Offset, "it continues at the program's commit")
 		require.NoError(t, client.CommitRecords(ctx, records...))
