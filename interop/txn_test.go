@@ -2,6 +2,7 @@ package interop
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -55,6 +56,9 @@ func txnStateOf(tb testing.TB, log *seglog.Log) txnState {
 	s.lastStable, err = log.LastStableOffset()
 	require.NoError(tb, err)
 	for r, err := range log.Records(tb.Context(), 0, &seglog.IterOptions{Isolation: seglog.ReadCommitted}) {
+		if errors.As(err, new(*seglog.HangingTransactionError)) { // no coordinator will end it in a copy
+			break
+		}
 		require.NoError(tb, err)
 		s.committed = append(s.committed, fromSeglog(r.Clone()))
 	}
