@@ -86,6 +86,10 @@ func requireFetched(tb testing.TB, want txnState, log *seglog.Log) {
 		var got []Record
 		for from := int64(0); ; {
 			res, err := log.Read(from, piece, &seglog.ReadOptions{Isolation: seglog.ReadCommitted})
+			if errors.As(err, new(*seglog.HangingTransactionError)) {
+				require.Equal(tb, want.lastStable, from)
+				break
+			}
 			require.NoError(tb, err)
 			if len(res.Batches) == 0 {
 				require.Equal(tb, want.lastStable, res.NextOffset)
