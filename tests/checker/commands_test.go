@@ -73,7 +73,7 @@ var commands = []action{
 	}},
 	{"partition of a deleted topic", nil, (*world).moveInDeletedPartition},
 	{"alter a topic", []string{"topics alter"}, (*world).alterTopic},
-	{"jobs and expiry of a program", nil, (*world).keepJobs},
+	{"jobs and expiry of a program", []string{"jobs retry"}, (*world).keepJobs},
 	{"keep until consumed", nil, (*world).keepUntilConsumed},
 	{"change offsets", []string{"offsets set", "offsets reset", "offsets import", "offsets delete"}, (*world).changeOffsets},
 	{"send in the console", []string{"console send"}, (*world).sendInConsole},

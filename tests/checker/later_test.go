@@ -219,13 +219,17 @@ func (m *machine) checkSessions() {
 // none. A program that opens a restored copy then does.
 func (w *world) keepJobs() {
 	w.useSync("remote")
-	ctx, all := w.running, []string{schedule.Topic, reminders, sessions}
+	const dead, retries = reminders + ".sender.dead", reminders + ".sender.retry.104"
+	ctx, all := w.running, []string{schedule.Topic, reminders, sessions, dead}
 	program, err := embedded.Open(w.newPath("program"))
 	w.must(err)
 	defer program.Close()
 	due := time.Now().Add(time.Hour)
 	w.must(errorOf(program.Dir().EnsurePartition(reminders, 0)))
-	log, err := program.Dir().EnsurePartition(sessions, 0)
+	log, err := program.Dir().EnsurePartition(dead, 0)
+	w.must(err)
+	w.must(errorOf(log.Append([]seglog.Record{{Value: []byte("given up")}}, nil)))
+	log, err = program.Dir().EnsurePartition(sessions, 0)
 	w.must(err)
 	for _, id := range []string{"kept", "cancelled"} {
 		w.must(program.Schedule().Put(ctx, schedule.Job{ID: id, At: due, Topic: reminders, Value: []byte(id)}))
@@ -261,6 +265,9 @@ func (w *world) keepJobs() {
 
 	dir := w.newPath("restored")
 	w.restore(dir)
+	for range 2 {
+		w.run("jobs retry", dir, "--topic", reminders, "--group", "sender")
+	}
 	restored, err := embedded.Open(dir, func(o *embedded.Options) { o.Dir.Logger = slog.New(slog.DiscardHandler) }) // it lacks the store
 	w.must(err)
 	defer restored.Close()
@@ -274,6 +281,9 @@ func (w *world) keepJobs() {
 	})
 	if got := w.recordsOf(ctx, restored, reminders); len(got) != 1 || !slices.Equal(got[0].Value, []byte("kept")) {
 		w.abandon(wrongBehavior, "the restored copy has delivered %v", got)
+	}
+	if got := w.recordsOf(ctx, restored, retries); len(got) != 1 || string(got[0].Value) != "given up" {
+		w.abandon(wrongBehavior, "these dead letters were sent back: %v", got)
 	}
 	for _, topic := range all {
 		w.run("topics delete", w.server.url(), topic, "--yes")

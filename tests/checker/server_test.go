@@ -104,7 +104,7 @@ func TestTheServerKeepsEveryRecordWithAllFeaturesOn(t *testing.T) {
 }
 
 // changesNothing lists the commands that change no directory, store or cluster of a user.
-var changesNothing = strings.Split("bench,cat,completion,console,demo,dump,health,lookup,ls,producers,report,stat,top,verify,version,users list,"+
+var changesNothing = strings.Split("bench,cat,completion,console,demo,dump,health,jobs list,lookup,ls,producers,report,stat,top,verify,version,users list,"+
 	"offsets dump,offsets export,offsets get,offsets groups,offsets list,topics describe,topics list,"+
 	"transactions describe,transactions find-hanging,transactions list", ",")
 
