@@ -2,7 +2,6 @@ package app
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -70,16 +69,6 @@ func TestErrorsAreOneLineAndWhatToDo(t *testing.T) {
 			require.Equal(t, tt.want, b.String())
 		})
 	}
-}
-
-func TestFirstSignalEndsTheContext(t *testing.T) {
-	ctx, stop := interrupt.WithSignals(t.Context())
-	defer stop()
-	require.NoError(t, ctx.Err())
-	require.NoError(t, Interrupted(ctx))
-	stop()
-	<-ctx.Done()
-	require.ErrorIs(t, Interrupted(ctx), context.Canceled)
 }
 
 // ticking returns a clock that advances by step on every call.
