@@ -56,7 +56,8 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 	if err := s.noteDecisions(ctx, reader); err != nil {
 		return err
 	}
-	ids, err := s.initProducer(ctx, before.IDs)
+	used := max(before.IDs, 1)
+	ids, err := s.initProducer(ctx, used)
 	if err != nil {
 		return err
 	}
@@ -64,7 +65,7 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 	switch {
 	case err != nil:
 		return err
-	case current.IDs > max(before.IDs, 1), current.IDs == 0 && ids > 1:
+	case current.IDs > used:
 		return fmt.Errorf("%w: another run of the copy %q has just started", errStale, s.name)
 	case len(reader.open) > 0:
 		return s.endOpenState(ctx, reader)
@@ -80,11 +81,6 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 			return err
 		}
 		s.owned = true
-	}
-	// The copy has just switched to a spare id. Meanwhile, a run of seglog 0.3.0 may have started with the usual
-	// id, before the new owner record could stop it. Begin a new session, which fences any such run.
-	if ids > 1 && current.IDs == 1 {
-		return errRestart
 	}
 	return nil
 }
@@ -108,22 +104,19 @@ func (s *clusterSink) readOwner(ctx context.Context, reader *stateReader) (owner
 }
 
 // initProducer sets s.producer to a producer with the first transactional id that is not blocked. The parameter
-// `used` is owner.IDs from the current owner record. initProducer also initializes each of the first `used`
+// `used` is owner.IDs from the current owner record, and at least 1. initProducer also initializes the first `used`
 // ids, which fences that id's earlier producer and aborts its open transaction. Ids that are blocked are noted
 // in s.awaitingMarkers. The result is the new value of owner.IDs.
 func (s *clusterSink) initProducer(ctx context.Context, used int) (ids int, err error) {
 	for n := 0; n < used || s.producer == nil; n++ {
-		// If `used` is 0, the previous run may be seglog 0.3.0, which does not call checkSoleWriter. Only
-		// fencing stops such a run. So wait for the usual id, even if it is blocked until a leader returns. Also
-		// wait if this is the last id that the copy can try.
-		wait := s.producer == nil && (used == 0 || n+1 >= max(used, s.allowedIDs))
+		wait := s.producer == nil && n+1 >= max(used, s.allowedIDs) // it is the last id that the copy can try
 		producer, err := s.client.Producer(ctx, s.transactionalID(n), s.transactionTimeout, !wait)
 		var blocked *kafka.BlockedError
 		switch {
 		case errors.As(err, &blocked):
 			s.awaitingMarkers[blocked.ID] = blocked.Partitions
 			ids = n + 1
-		case kafka.IsDenied(err) && n >= max(used, 1):
+		case kafka.IsDenied(err) && n >= used:
 			s.c.warnf("all partitions wait for one that has lost its leader, because the copy may not use a spare id: %v", err)
 			s.allowedIDs = n
 			return 0, errRestart

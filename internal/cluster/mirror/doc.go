@@ -98,8 +98,7 @@
 //
 // Each run fences all ids that "ids" counts, but Kafka cannot fence a blocked one. So a run also checks this
 // topic before each commit. It aborts if another run has written under NAME since it last read or wrote the
-// topic. A record without "ids" comes from 0.3.0, which lacks this check, so the next run then waits until it
-// can fence the usual id.
+// topic. A record without "ids" comes from 0.3.0, and counts the usual id alone.
 //
 // # A position
 //

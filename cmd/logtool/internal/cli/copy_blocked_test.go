@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -176,36 +175,45 @@ func TestTheNextRunAbortsTheTransactionOfASpareID(t *testing.T) {
 
 func TestACopyWaitsForTheLeaderIfItCannotUseASpareID(t *testing.T) {
 	effort.Slow(t)
-	for _, why := range []string{"denied", "the previous run was 0.3.0"} {
-		t.Run(why, func(t *testing.T) {
-			t.Parallel()
-			o := newOutage(t)
-			if why != "denied" {
-				_, err := o.to.log(mirror.StateTopic, 0).Append([]seglog.Record{{Key: []byte("default"), Value: []byte(`{"version":1,"run":"old"}`)}}, nil)
-				require.NoError(t, err)
-			}
-			o.set(true)
-			var attempts, spares atomic.Int64
-			running := startCopy(t, o.from.path(), newService(t, o.to, 1, func(broker int, req kmsg.Request, pass func() kmsg.Response) kmsg.Response {
-				if init, ok := req.(*kmsg.InitProducerIDRequest); ok && *init.TransactionalID != usualID {
-					spares.Add(1)
-					attempts.Store(0)
-					return &kmsg.InitProducerIDResponse{Version: init.Version, ErrorCode: kerr.TransactionalIDAuthorizationFailed.Code}
-				} else if ok {
-					attempts.Add(1)
-				}
-				return o.answer(broker, req, pass)
-			}))
-			// Ten attempts take longer than the second after which a copy turns to a spare id.
-			eventually(t, "the copy keeps trying its usual id", func() bool { return attempts.Load() > 10 })
-			require.Equal(t, 5, o.copied(0))
-			o.set(false)
-			require.Zero(t, running.awaitExit(), running.text())
-			require.Equal(t, why == "denied", spares.Load() == 1)
-			require.Equal(t, why == "denied", strings.Contains(running.text(), `may not use a spare id: the transactional id "seglog-copy-default/1"`), running.text())
-			o.from.requireCopied(o.to.log)
-		})
-	}
+	t.Parallel()
+	o := newOutage(t)
+	o.set(true)
+	var attempts, spares atomic.Int64
+	running := startCopy(t, o.from.path(), newService(t, o.to, 1, func(broker int, req kmsg.Request, pass func() kmsg.Response) kmsg.Response {
+		if init, ok := req.(*kmsg.InitProducerIDRequest); ok && *init.TransactionalID != usualID {
+			spares.Add(1)
+			attempts.Store(0)
+			return &kmsg.InitProducerIDResponse{Version: init.Version, ErrorCode: kerr.TransactionalIDAuthorizationFailed.Code}
+		} else if ok {
+			attempts.Add(1)
+		}
+		return o.answer(broker, req, pass)
+	}))
+	// Ten attempts take longer than the second after which a copy turns to a spare id.
+	eventually(t, "the copy keeps trying its usual id", func() bool { return attempts.Load() > 10 })
+	require.Equal(t, 5, o.copied(0))
+	o.set(false)
+	require.Zero(t, running.awaitExit(), running.text())
+	require.EqualValues(t, 1, spares.Load())
+	require.Contains(t, running.text(), `may not use a spare id: the transactional id "seglog-copy-default/1"`)
+	o.from.requireCopied(o.to.log)
+}
+
+// Release 0.3.0 wrote such a record.
+func TestACopyUsesASpareIDAfterAnOwnerRecordThatCountsNoIDs(t *testing.T) {
+	effort.Slow(t)
+	t.Parallel()
+	o := newOutage(t)
+	_, err := o.to.log(mirror.StateTopic, 0).Append([]seglog.Record{{Key: []byte("default"), Value: []byte(`{"version":1,"run":"old"}`)}}, nil)
+	require.NoError(t, err)
+	o.set(true)
+	running := startCopy(t, o.from.path(), newService(t, o.to, 1, o.answer), "--follow")
+	eventually(t, "the partition with a leader is copied", func() bool { return o.copied(0) == 10 })
+	require.Regexp(t, `"version":2,.*"ids":2`, o.lastOwner())
+	o.set(false)
+	eventually(t, "everything is copied", func() bool { return o.copied(1) == 10 })
+	running.stop()
+	o.from.requireCopied(o.to.log)
 }
 
 func TestCopyRecognizesTheRecordsOfItsSpareIDAfterItHasLostTheirPosition(t *testing.T) {
