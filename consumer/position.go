@@ -34,7 +34,7 @@ func (c *Consumer) Seek(tp offsetslog.TopicPartition, offset int64) error {
 
 // SeekToEpoch is Seek with the leader epoch of the record before, from a Batch, by which
 // Poll notices that the log was truncated below the position since (KIP-320). Only
-// [seglog.Log.ReplacedSince] shows that the partition was deleted and created again.
+// [seglog.Log.CheckPosition] shows that the partition was deleted and created again.
 func (c *Consumer) SeekToEpoch(tp offsetslog.TopicPartition, offset int64, leaderEpoch int32) error {
 	if offset < 0 {
 		return &PartitionError{tp, offset, offsetslog.ErrInvalidRequest}

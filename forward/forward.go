@@ -62,11 +62,6 @@ type OAuth = kafka.OAuth
 // package does not link the AWS SDK.
 type AWSCredentials = kafka.AWSCredentials
 
-// SecurityFromProperties reads the TLS and SASL settings of a Java or librdkafka client.
-func SecurityFromProperties(props map[string]string) (Security, error) {
-	return kafka.SecurityOf(props)
-}
-
 // DefaultHoldBytes is the default of Options.HoldBytes.
 const DefaultHoldBytes = 1 << 30
 

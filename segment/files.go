@@ -220,7 +220,7 @@ func (s segmentHooks) Unindex() error {
 	s.open.Lock()
 	defer s.open.Unlock()
 	s.become(trimmed)
-	err := errors.Join(s.closeFilesLocked(), removeIfThere(s.opts.FS, s.indexPath()), removeIfThere(s.opts.FS, s.timeIndexPath()))
+	err := errors.Join(s.closeFilesLocked(), vfs.RemoveIfExists(s.opts.FS, s.indexPath()), vfs.RemoveIfExists(s.opts.FS, s.timeIndexPath()))
 	if err != nil {
 		return fmt.Errorf("remove indexes of segment %d: %w", s.base, err)
 	}
@@ -277,7 +277,7 @@ func (s *Segment) dropFaulted(faulted bool, path string) error {
 	if !faulted || s.opts.ReadOnly {
 		return nil
 	}
-	return removeIfThere(s.opts.FS, path)
+	return vfs.RemoveIfExists(s.opts.FS, path)
 }
 
 // RenameLog waits for reads in progress and changes the suffix of a sealed segment's log file. The next
@@ -493,17 +493,10 @@ func (s *Segment) removeFiles() error {
 	}
 	var errs []error
 	for _, path := range s.Paths() {
-		errs = append(errs, removeIfThere(s.opts.FS, path))
+		errs = append(errs, vfs.RemoveIfExists(s.opts.FS, path))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("%w: %w", ErrAppendNotUndone, err)
-	}
-	return nil
-}
-
-func removeIfThere(fsys vfs.FS, path string) error {
-	if err := fsys.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
 	}
 	return nil
 }

@@ -131,8 +131,8 @@ func (p *replay) rebuild() error {
 		return s.opts.FS.SyncDir(s.dir)
 	}
 	// Best effort: the next open removes any leftover temporary files.
-	_ = removeIfThere(s.opts.FS, s.indexPath()+temp)
-	_ = removeIfThere(s.opts.FS, s.timeIndexPath()+temp)
+	_ = vfs.RemoveIfExists(s.opts.FS, s.indexPath()+temp)
+	_ = vfs.RemoveIfExists(s.opts.FS, s.timeIndexPath()+temp)
 	return err
 }
 

@@ -3,12 +3,12 @@ package segment
 import (
 	"cmp"
 	"errors"
-	"hash/crc32"
 	"io/fs"
 	"os"
 	"sync"
 
 	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/files/txnindex"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/timeindex"
@@ -40,8 +40,6 @@ type Checksum struct {
 
 const endingBytes = 4 << 10
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // extend updates c to be the checksum of the file's bytes in [start, start+length). It reads only the
 // bytes that c does not cover yet.
 func (c *Checksum) extend(fsys vfs.FS, path string, start, length int64) error {
@@ -60,7 +58,7 @@ func (c *Checksum) extend(fsys vfs.FS, path string, start, length int64) error {
 	for err == nil && c.Length < length {
 		b := buf[:min(seekChunk, length-c.Length)]
 		if _, err = vfs.ReadFull(f, b, start+c.Length); err == nil {
-			*c = Checksum{c.Length + int64(len(b)), crc32.Update(c.CRC, castagnoli, b)}
+			*c = Checksum{c.Length + int64(len(b)), crc32c.Update(c.CRC, b)}
 		}
 	}
 	return errors.Join(err, f.Close())

@@ -262,7 +262,7 @@ func Create(dir string, base int64, opts Options) (*Segment, error) {
 	}
 	s.open.log = f
 	for _, path := range []string{s.indexPath(), s.timeIndexPath(), s.txnIndexPath()} {
-		err = errors.Join(err, removeIfThere(s.opts.FS, path))
+		err = errors.Join(err, vfs.RemoveIfExists(s.opts.FS, path))
 	}
 	if err == nil {
 		err = s.createIndexes(s.opts.FS)

@@ -101,7 +101,7 @@ func (s segmentHooks) NoteAborted(t AbortedTxn) error {
 	}
 	s.open.aborted = listLost
 	// Remove the file: a partial list would be mistaken for a complete one.
-	return errors.Join(s.open.txn.Close(), removeIfThere(s.opts.FS, s.txnIndexPath()))
+	return errors.Join(s.open.txn.Close(), vfs.RemoveIfExists(s.opts.FS, s.txnIndexPath()))
 }
 
 // Aborted appends to dst the aborted transactions in this segment's list that overlap the offsets
@@ -186,7 +186,7 @@ func (s segmentHooks) ForgetAborted() error {
 	if err := s.checkChangeable(); err != nil {
 		return err
 	}
-	return removeIfThere(s.opts.FS, s.txnIndexPath())
+	return vfs.RemoveIfExists(s.opts.FS, s.txnIndexPath())
 }
 
 // syncAborted fsyncs the list. After a failed fsync the contents on disk are unknown, even if a

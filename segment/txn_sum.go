@@ -1,8 +1,7 @@
 package segment
 
 import (
-	"hash/crc32"
-
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/files/txnindex"
 )
 
@@ -28,7 +27,7 @@ var emptyList = listSum{crc: 1}
 
 func (sum listSum) with(t AbortedTxn) listSum {
 	var entry [txnindex.EntrySize]byte
-	return listSum{sum.entries + 1, crc32.Update(sum.crc, castagnoli, txnindex.AppendEntry(entry[:0], t))}
+	return listSum{sum.entries + 1, crc32c.Update(sum.crc, txnindex.AppendEntry(entry[:0], t))}
 }
 
 // AbortedSum returns the checksum of the first entries of the list, unless the segment has never read or written it.

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -110,7 +111,7 @@ func provenSize(data *io.SectionReader) (size, stated int64, err error) {
 	stated = lengthEnd + int64(binary.BigEndian.Uint32(head[lengthPos:]))
 	table, sumPos := crc32.IEEETable, lengthEnd
 	if head[magicPos] == byte(record.MagicV2) {
-		table, sumPos = crc32.MakeTable(crc32.Castagnoli), magicPos+1
+		table, sumPos = crc32c.Table, magicPos+1
 	}
 	want, sum := ^binary.BigEndian.Uint32(head[sumPos:]), ^uint32(0)
 	in.Discard(sumPos + 4)

@@ -38,6 +38,9 @@ func (r *Reader) Fail(field, detail string) {
 	}
 }
 
+// Left returns the number of unread bytes.
+func (r *Reader) Left() int { return len(r.b) - r.at }
+
 // Take returns the next n bytes. The result aliases the input.
 func (r *Reader) Take(field string, n int) []byte {
 	if r.Err == nil && (n < 0 || n > len(r.b)-r.at) {

@@ -5,10 +5,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"slices"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/record"
@@ -129,15 +129,13 @@ func idText(id [16]byte) string {
 // differ reports whether two topic ids are both known, and are not the same.
 func differ(a, b string) bool { return a != "" && b != "" && a != b }
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // digest returns a checksum of a record's timestamp, key and value. Compaction and packing never change
 // these.
 func digest(r *record.Record) uint32 {
 	var head [16]byte
 	binary.BigEndian.PutUint64(head[:], uint64(r.Timestamp))
 	binary.BigEndian.PutUint64(head[8:], uint64(len(r.Key)))
-	return crc32.Update(crc32.Update(crc32.Checksum(head[:], castagnoli), castagnoli, r.Key), castagnoli, r.Value)
+	return crc32c.Update(crc32c.Update(crc32c.Sum(head[:]), r.Key), r.Value)
 }
 
 // checkBounds returns an error if the source's topic id or bounds show that the copy cannot continue at cur.

@@ -8,6 +8,8 @@ import (
 	"io"
 	"math"
 	"sort"
+
+	"github.com/seglog/seglog/internal/base/crc32c"
 )
 
 // The file format is described in the package comment.
@@ -26,11 +28,10 @@ const (
 
 var (
 	be         = binary.BigEndian
-	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 	errDamaged = errors.New("key index file is damaged")
 )
 
-func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+func checksum(b []byte) uint32 { return crc32c.Sum(b) }
 
 // An entry is the hash of a key in the upper half and an offset, relative to
 // header.Base, in the lower half.
@@ -110,7 +111,7 @@ func (r *run) seal() {
 
 // readRun reads a run's header, filter and block list from its file, but not the entries.
 func readRun(f io.ReaderAt) (*run, error) {
-	r, sum := new(run), crc32.New(castagnoli)
+	r, sum := new(run), crc32.New(crc32c.Table)
 	in := io.TeeReader(io.NewSectionReader(f, 0, math.MaxInt64), sum)
 	if err := binary.Read(in, be, &r.header); err != nil {
 		return nil, err

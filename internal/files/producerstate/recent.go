@@ -3,12 +3,12 @@ package producerstate
 import (
 	"encoding/binary"
 	"errors"
-	"hash/crc32"
 	"io/fs"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -30,7 +30,7 @@ const (
 )
 
 func recentChecksum(data []byte) uint32 {
-	return crc32.Checksum(data[4:], crc32.MakeTable(crc32.Castagnoli))
+	return crc32c.Sum(data[4:])
 }
 
 // IsRecentFile reports whether name is RecentName, or the temporary name under which that file is written.

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/record"
 )
 
@@ -154,5 +154,5 @@ func parseEntry(b []byte) Entry {
 }
 
 func checksum(snapshot []byte) uint32 {
-	return crc32.Checksum(snapshot[countAt:], crc32.MakeTable(crc32.Castagnoli))
+	return crc32c.Sum(snapshot[countAt:])
 }

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -37,7 +38,7 @@ func wasWritten(f vfs.File, pos, size int64) (bool, error) {
 		return true, nil
 	}
 	// The length itself may be damaged. The checksum then matches the data, and the zeros that end the batch.
-	sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
+	sum := crc32.New(crc32c.Table)
 	if _, err := io.Copy(sum, io.NewSectionReader(f, pos+crcEnd, max(0, used-pos-crcEnd))); err != nil {
 		return false, err
 	}

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"math"
 
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/record"
 )
 
@@ -151,7 +152,7 @@ func (h header) codec() (string, error) {
 
 // valid verifies the checksum in chunks, so that a wrong size cannot cause a large allocation.
 func (s *source) valid(b batch, h header) (bool, error) {
-	table, from := crc32.MakeTable(crc32.Castagnoli), int64(21)
+	table, from := crc32c.Table, int64(21)
 	if b.legacy() {
 		table, from = crc32.IEEETable, 16
 	} else if b.size < record.HeaderSize {

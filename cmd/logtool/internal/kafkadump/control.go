@@ -2,11 +2,11 @@ package kafkadump
 
 import (
 	"encoding/base64"
-	"encoding/binary"
 	"fmt"
 	"strconv"
 	"strings"
 
+	"github.com/seglog/seglog/internal/base/wire"
 	"github.com/seglog/seglog/record"
 )
 
@@ -22,14 +22,14 @@ func appendControl(line []byte, rec *record.Record) ([]byte, error) {
 		return line, exceptionf(invalidRecord, "Invalid version found for control record: %d. May indicate data corruption", version)
 	}
 	stored := int16(be.Uint16(rec.Key[2:]))
-	m := message{b: rec.Value}
+	m := newMessage(rec.Value)
 	t := record.ControlType(stored)
 	if t == record.Abort || t == record.Commit {
 		return appendEndMarker(line, t, rec.Value)
 	}
 	if c, known := kraftControls[t]; known {
 		line = m.write(line, c.title, c.fields)
-		return line, m.err
+		return line, m.r.Err
 	}
 	return fmt.Appendf(line, " controlType: UNKNOWN(%d)", stored), nil
 }
@@ -53,9 +53,9 @@ func KRaftControl(rec *record.Record) (name string, json []byte) {
 	if err != nil || !known || len(rec.Value) < 2 || be.Uint16(rec.Value) != 0 {
 		return "", nil
 	}
-	m := message{b: rec.Value}
+	m := newMessage(rec.Value)
 	c.fields(&m)
-	if m.err != nil || len(m.b) > 0 {
+	if m.r.End() != nil {
 		return "", nil
 	}
 	return strings.Trim(c.title, " :"), m.json
@@ -75,19 +75,25 @@ func appendEndMarker(line []byte, t record.ControlType, value []byte) ([]byte, e
 	return strconv.AppendInt(line, int64(int32(be.Uint32(value[2:]))), 10), nil
 }
 
-// message decodes a Kafka protocol message in the flexible encoding (KIP-482) and writes it as JSON.
-// After an error it reads zeros.
+// message writes a Kafka protocol message in the flexible encoding (KIP-482) as JSON.
 type message struct {
-	b    []byte
+	r    wire.Reader
 	json []byte
-	err  error
+}
+
+func newMessage(b []byte) message {
+	m := message{r: wire.NewReader("", b, func(_, _ string, _ int, _ string) error {
+		return &Exception{Class: "java.nio.BufferUnderflowException"}
+	})}
+	m.r.Flexible = true
+	return m
 }
 
 // write appends a title and the JSON that fields writes, or nothing if the
 // message is bad.
 func (m *message) write(line []byte, title string, fields func(*message)) []byte {
 	fields(m)
-	if m.err != nil {
+	if m.r.Err != nil {
 		return line
 	}
 	return append(append(line, title...), m.json...)
@@ -160,10 +166,7 @@ func (m *message) object(fields func()) {
 	m.json = append(m.json, '{')
 	fields()
 	m.json = append(m.json, '}')
-	for tags := m.uvarint(); tags > 0 && m.err == nil; tags-- {
-		m.uvarint()
-		m.take(m.uvarint())
-	}
+	m.r.Tags(nil)
 }
 
 func (m *message) field(name string, value func()) {
@@ -174,20 +177,15 @@ func (m *message) field(name string, value func()) {
 	value()
 }
 
-// array writes a compact array, whose encoded length is the count plus one, or 0 for null.
 func (m *message) array(element func()) {
-	n := m.uvarint()
-	switch {
-	case n == 0:
+	n := m.r.Length("", 0)
+	if n < 0 {
 		m.fail("a list is null")
-		return
-	case n-1 > uint64(len(m.b)):
-		m.fail("Tried to allocate a collection of size " + strconv.FormatUint(n-1, 10) +
-			", but there are only " + strconv.Itoa(len(m.b)) + " bytes remaining.")
-		return
+	} else if n > m.r.Left() {
+		m.fail(fmt.Sprintf("Tried to allocate a collection of size %d, but there are only %d bytes remaining.", n, m.r.Left()))
 	}
 	m.json = append(m.json, '[')
-	for ; n > 1 && m.err == nil; n-- {
+	for ; n > 0 && m.r.Err == nil; n-- {
 		m.comma('[')
 		element()
 	}
@@ -201,26 +199,32 @@ func (m *message) comma(open byte) {
 	}
 }
 
-func (m *message) int16()  { m.number(int64(int16(be.Uint16(m.take(2))))) }
-func (m *message) uint16() { m.number(int64(be.Uint16(m.take(2)))) }
-func (m *message) int32()  { m.number(int64(int32(be.Uint32(m.take(4))))) }
-func (m *message) int64()  { m.number(int64(be.Uint64(m.take(8)))) }
+func (m *message) int16()  { m.number(int64(m.r.Int16(""))) }
+func (m *message) uint16() { m.number(int64(uint16(m.r.Int16("")))) }
+func (m *message) int32()  { m.number(int64(m.r.Int32(""))) }
+func (m *message) int64()  { m.number(m.r.Int64("")) }
 
 func (m *message) number(v int64) { m.json = strconv.AppendInt(m.json, v, 10) }
 
 func (m *message) uuid() {
 	m.json = append(m.json, '"')
-	m.json = base64.RawURLEncoding.AppendEncode(m.json, m.take(16))
+	m.json = base64.RawURLEncoding.AppendEncode(m.json, m.r.Take("", 16))
 	m.json = append(m.json, '"')
 }
 
 func (m *message) string() {
-	n := m.uvarint()
-	if n == 0 {
+	text := m.r.Bytes("", 0)
+	if text == nil {
 		m.fail("a string is null")
-		return
 	}
-	m.json = appendJSONString(m.json, appendJavaString(nil, m.take(n-1)))
+	m.json = appendJSONString(m.json, appendJavaString(nil, text))
+}
+
+// fail records an error other than a message that ends too early, unless there is an error already.
+func (m *message) fail(detail string) {
+	if m.r.Err == nil {
+		m.r.Err = &Exception{"java.lang.RuntimeException", detail}
+	}
 }
 
 // appendJSONString appends UTF-8 text as Jackson writes it.
@@ -250,39 +254,4 @@ func appendJSONString(dst, s []byte) []byte {
 		}
 	}
 	return append(dst, '"')
-}
-
-// uvarint reads an unsigned varint of at most five bytes.
-func (m *message) uvarint() uint64 {
-	v, n := binary.Uvarint(m.b[:min(len(m.b), 5)])
-	if n <= 0 {
-		m.fail("a varint is cut off")
-		return 0
-	}
-	m.b = m.b[n:]
-	return v
-}
-
-// take returns the next n bytes. If fewer remain, it fails and returns enough zeros for any fixed-size
-// field.
-func (m *message) take(n uint64) []byte {
-	if m.err != nil || n > uint64(len(m.b)) {
-		m.fail("")
-		return make([]byte, 16)
-	}
-	b := m.b[:n]
-	m.b = m.b[n:]
-	return b
-}
-
-func (m *message) fail(detail string) {
-	if m.err != nil {
-		return
-	}
-	if detail == "" {
-		m.err = &Exception{Class: "java.nio.BufferUnderflowException"}
-	} else {
-		m.err = &Exception{"java.lang.RuntimeException", detail}
-	}
-	m.b = nil
 }

@@ -2,8 +2,8 @@ package kafkadump
 
 import (
 	"fmt"
-	"hash/crc32"
 
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
@@ -100,7 +100,7 @@ func checkSnapshot(data []byte) string {
 		return schema + "null"
 	}
 	stored := be.Uint32(data[2:])
-	if computed := crc32.Checksum(data[6:], crc32.MakeTable(crc32.Castagnoli)); stored != computed {
+	if computed := crc32c.Sum(data[6:]); stored != computed {
 		return fmt.Sprintf("Snapshot is corrupt (CRC is no longer valid). Stored crc: %d. Computed crc: %d", stored, computed)
 	}
 	return ""
