@@ -17,12 +17,14 @@ import (
 // toolLayers orders the packages in cmd/logtool/internal, from the lowest up. A package may import
 // those of lower layers. A name is a pattern, so a new package in commands/ needs no entry.
 var toolLayers = [][]string{
-	{"interrupt", "typed", "profile", "schema", "users", "servelog", "kafkadump", "metarecord", "bench", "stores", "testcontrol", "jaas", "front", "offsetcsv"},
+	{"escaping"},
+	{"interrupt", "typed", "profile", "schema", "users", "servelog", "kafkadump", "metarecord", "bench", "stores", "testcontrol", "jaas", "front", "offsetcsv", "javaprops"},
 	{"health", "htmlreport", "storefs"},
 	{"app"},
-	{"match", "website", "views", "listeners"},
-	{"logdir"},
-	{"decoding"},
+	{"match", "website", "views", "listeners", "ondisk", "brokerclient"},
+	{"logdir", "lonesegment", "repairadvice"},
+	{"selection", "safety", "logreader"},
+	{"preflight", "decoding"},
 	{"browse"},
 	{"commands/*"},
 	{"cli"},

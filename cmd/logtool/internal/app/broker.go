@@ -11,7 +11,7 @@ import (
 )
 
 // Clients is the state of a run for kafka:// arguments: the flags that say how to connect, and the open
-// connections. Package logdir makes the connections.
+// connections. Package brokerclient makes the connections.
 type Clients struct {
 	ClientConfig, PasswordFile string
 	// Security holds the flags. They override ClientConfig.

@@ -2,14 +2,12 @@ package app
 
 import (
 	"encoding/base64"
-	"encoding/binary"
 	"encoding/json"
 	"io"
-	"slices"
 	"strconv"
-	"unicode"
 	"unicode/utf8"
 
+	"github.com/seglog/seglog/cmd/logtool/internal/escaping"
 	"github.com/seglog/seglog/record"
 )
 
@@ -23,7 +21,7 @@ type Object struct {
 
 // AppendLine appends what Output.Emit writes for an object. fields adds its fields.
 func AppendLine(dst []byte, kind string, fields func(*Object)) []byte {
-	o := Object{b: appendJSONString(append(dst, `{"type":`...), kind)}
+	o := Object{b: escaping.AppendJSON(append(dst, `{"type":`...), kind)}
 	fields(&o)
 	return append(o.end(), '\n')
 }
@@ -37,7 +35,7 @@ func BareObject(fields func(*Object)) []byte {
 
 func (o *Object) begin(kind string) *Object {
 	o.b = append(o.b[:0], `{"type":`...)
-	o.b = appendJSONString(o.b, kind)
+	o.b = escaping.AppendJSON(o.b, kind)
 	return o
 }
 
@@ -51,7 +49,7 @@ func (o *Object) key(name string) {
 	if last := b[len(b)-1]; last != '{' && last != '[' {
 		b = append(b, ',')
 	}
-	o.b = append(appendJSONText(append(b, '"'), name), '"', ':')
+	o.b = append(escaping.AppendJSONText(append(b, '"'), name), '"', ':')
 }
 
 // Int adds a number.
@@ -98,7 +96,7 @@ func (o *Object) Null(name string) *Object {
 // file system, use Bytes or Text.
 func (o *Object) String(name, v string) *Object {
 	o.key(name)
-	o.b = appendJSONString(o.b, v)
+	o.b = escaping.AppendJSON(o.b, v)
 	return o
 }
 
@@ -136,11 +134,11 @@ func (o *Object) Bytes(name string, v []byte) *Object {
 		for !utf8.RuneStart(v[n]) {
 			n--
 		}
-		o.b = appendJSONText(o.b, v[:n])
+		o.b = escaping.AppendJSONText(o.b, v[:n])
 		o.flush()
 		v = v[n:]
 	}
-	o.b = append(appendJSONText(o.b, v), '"')
+	o.b = append(escaping.AppendJSONText(o.b, v), '"')
 	return o
 }
 
@@ -204,104 +202,6 @@ func (o *Object) Record(r *record.Record) *Object {
 			})
 		}
 	})
-}
-
-const hexDigits = "0123456789abcdef"
-
-// unescaped has the bytes that stand for themselves in a JSON string.
-var unescaped = func() (is [256]bool) {
-	for c := ' '; c < 0x7f; c++ {
-		is[c] = c != '"' && c != '\\'
-	}
-	return is
-}()
-
-// appendJSONString appends s as a JSON string. What is not UTF-8 becomes U+FFFD.
-func appendJSONString[S string | []byte](dst []byte, s S) []byte {
-	return append(appendJSONText(append(dst, '"'), s), '"')
-}
-
-// appendJSONText is appendJSONString without the quotes.
-func appendJSONText[S string | []byte](dst []byte, s S) []byte {
-	for i := 0; i < len(s); {
-		if len(s)-i >= 16 && notPlain(word(s[i:])) == 0 {
-			var n int
-			dst, n = appendPlainWords(dst, s[i:])
-			i += n
-		}
-		plain := i
-		for i < len(s) {
-			if unescaped[s[i]] {
-				i++
-				continue
-			}
-			r, size := utf8.DecodeRune([]byte(s[i:min(i+utf8.UTFMax, len(s))]))
-			if size == 1 || isForTerminal(r) {
-				break
-			}
-			i += size
-		}
-		dst = append(dst, s[plain:i]...)
-		if i == len(s) {
-			break
-		}
-		r, size := utf8.DecodeRune([]byte(s[i:min(i+utf8.UTFMax, len(s))]))
-		i += size
-		switch r {
-		case utf8.RuneError:
-			dst = utf8.AppendRune(dst, r)
-		case '"', '\\':
-			dst = append(dst, '\\', byte(r))
-		case '\n':
-			dst = append(dst, '\\', 'n')
-		case '\r':
-			dst = append(dst, '\\', 'r')
-		case '\t':
-			dst = append(dst, '\\', 't')
-		default:
-			dst = append(dst, '\\', 'u', hexDigits[r>>12], hexDigits[r>>8&15], hexDigits[r>>4&15], hexDigits[r&15])
-		}
-	}
-	return dst
-}
-
-// isForTerminal reports whether a terminal would interpret a character beyond ASCII.
-func isForTerminal(r rune) bool {
-	return r < 0xa0 || r>>8 == 0x20 && unicode.Is(unicode.Bidi_Control, r)
-}
-
-// appendPlainWords is appendJSONText for as long as s has eight more bytes of printable ASCII. It returns how many bytes
-// it has taken. It has no branch for each quote, because a processor cannot predict them in values that are JSON.
-func appendPlainWords[S string | []byte](dst []byte, s S) ([]byte, int) {
-	i, end := 0, len(dst)
-	dst = slices.Grow(dst, 2*len(s))[:end+2*len(s)]
-	for ; i+8 <= len(s); i += 8 {
-		in := s[i : i+8]
-		w := word(in)
-		if notPlain(w) != 0 {
-			break
-		}
-		// Each byte moves right by the number of escapes up to it, and leaves backslashes in the gaps.
-		escaped := (equalTo(w, '"') | equalTo(w, '\\')) >> 7
-		to := escaped*lowBits + 0x0706050403020100
-		out := (*[16]byte)(dst[end : end+16])
-		end += int(to>>56) + 1
-		if escaped == 0 {
-			binary.LittleEndian.PutUint64(out[:], w)
-			continue
-		}
-		binary.LittleEndian.PutUint64(out[:], '\\'*lowBits)
-		binary.LittleEndian.PutUint64(out[8:], '\\'*lowBits)
-		out[to&15] = in[0]
-		out[to>>8&15] = in[1]
-		out[to>>16&15] = in[2]
-		out[to>>24&15] = in[3]
-		out[to>>32&15] = in[4]
-		out[to>>40&15] = in[5]
-		out[to>>48&15] = in[6]
-		out[to>>56&15] = in[7]
-	}
-	return dst[:end], i
 }
 
 // OptionalInt adds n, or null if n is negative.

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/escaping"
 )
 
 // Output writes results as text or as one JSON object per line. It is buffered, and is flushed before
@@ -253,7 +255,7 @@ func (t *Table) writeRow(row []cell) error {
 // Cell adds a cell to the next row of a streamed table. Unlike Row, it allocates nothing. The text is escaped with Visible.
 func (t *Table) Cell(style Style, text []byte) *Table {
 	width := len(text)
-	if PlainLen(text) < len(text) {
+	if escaping.PlainLen(text) < len(text) {
 		text = []byte(Visible(string(text)))
 		width = utf8.RuneCount(text)
 	}

@@ -180,18 +180,3 @@ func TestObjectsDoNotAllocate(t *testing.T) {
 type discard struct{}
 
 func (discard) Write(b []byte) (int, error) { return len(b), nil }
-
-// Properties: the output is a JSON string without control characters, and decodes to the input if that
-// is UTF-8.
-func FuzzJSONString(f *testing.F) {
-	for _, s := range []string{"", "plain", "a\"b\\c", "\x00\x1f\x7f", "é☃😀", "\xff\xed\xa0\x80", "\u2028", strings.Repeat("x", 100)} {
-		f.Add(s)
-	}
-	f.Fuzz(func(t *testing.T, s string) {
-		b := appendJSONString(nil, s)
-		var back string
-		require.NoError(t, json.Unmarshal(b, &back))
-		require.Equal(t, string([]rune(s)), back, "%q", b)
-		require.False(t, bytes.ContainsFunc(b, func(r rune) bool { return r < ' ' || r == 0x7f }))
-	})
-}

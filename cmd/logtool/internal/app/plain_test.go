@@ -4,38 +4,12 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"os"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 )
-
-// Each pair of bytes is tried at each place of a word, because a carry can pass from one byte to the next.
-func TestTextIsTheSameByWordsAndByBytes(t *testing.T) {
-	single := func(c byte) []byte { return appendJSONText(nil, []byte{c}) }
-	for at := range 18 {
-		for first := range 256 {
-			for _, second := range []byte("\x00\x1f !\"#[\\]~\x7f\xff") {
-				text := []byte(`ab"\\"""c!#[]~ defg`)
-				text[at], text[at+1] = byte(first), second
-				plain := bytes.IndexFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
-				if plain < 0 {
-					plain = len(text)
-				}
-				var want []byte
-				for _, c := range text {
-					want = append(want, single(c)...)
-				}
-				if got := appendJSONText(nil, text); !bytes.Equal(got, want) || PlainLen(text) != plain || PlainLen(string(text)) != plain {
-					t.Fatalf("%q: got %s and %d plain bytes, want %s and %d", text, got, PlainLen(text), want, plain)
-				}
-			}
-		}
-	}
-	require.Equal(t, strings.Repeat(`\"\\`, 20), string(appendJSONText(nil, strings.Repeat(`"\`, 20))))
-}
 
 func TestTimesAreThoseOfPackageTime(t *testing.T) {
 	const first, end = -62135596800000, 253402300800000

@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/seglog/seglog/cmd/logtool/internal/escaping"
 	"github.com/seglog/seglog/record"
 )
 
@@ -128,7 +129,7 @@ func VisibleLines(s string) string { return escape(s, "\n\t") }
 
 func escape(s, except string) string {
 	shown := func(r rune) bool { return unicode.IsPrint(r) || strings.ContainsRune(except, r) }
-	if rest := s[PlainLen(s):]; utf8.ValidString(rest) && !strings.ContainsFunc(rest, func(r rune) bool { return !shown(r) }) {
+	if rest := s[escaping.PlainLen(s):]; utf8.ValidString(rest) && !strings.ContainsFunc(rest, func(r rune) bool { return !shown(r) }) {
 		return s
 	}
 	var b strings.Builder

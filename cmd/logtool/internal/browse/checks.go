@@ -12,7 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/repairadvice"
 	"github.com/seglog/seglog/internal/engine/scrub"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -144,6 +144,6 @@ func (c *Checks) Found(fsys vfs.FS, wanted func(log string) bool) (all []Finding
 
 // DamagedSegment returns the finding for the segment with a base offset.
 func DamagedSegment(a *app.App, p *Partition, base int64, text string) Finding {
-	fix := logdir.WithStore(a, p.Path, scrub.RepairCommand(p.Path))
-	return Finding{Severity: "damage", Where: p.Name(), Text: text, Fix: a.WithRemote(fix), Fetch: logdir.FetchFirst(a, fix), Offset: base}
+	fix := repairadvice.WithStore(a, p.Path, scrub.RepairCommand(p.Path))
+	return Finding{Severity: "damage", Where: p.Name(), Text: text, Fix: a.WithRemote(fix), Fetch: repairadvice.FetchFirst(a, fix), Offset: base}
 }

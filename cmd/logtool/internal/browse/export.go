@@ -7,7 +7,7 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
 )
 
 // exportBytes is about how much one step of an export returns.
@@ -21,7 +21,7 @@ type Export struct {
 	left  []exportRange // nil before the first step
 	times app.Times
 	// last is the last batch that was read from a broker, which has no revisions. lastIn is its partition.
-	last      logdir.Bookmark
+	last      logreader.Bookmark
 	lastIn    int32
 	undecoded bool // a line has said that the search may have missed records
 }
@@ -86,7 +86,7 @@ func (e *Export) Step(ctx context.Context, s *Search, partitions []*Partition, o
 		}
 		return numbered[n], open(numbered[n]).Err
 	}
-	if e.last != (logdir.Bookmark{}) {
+	if e.last != (logreader.Bookmark{}) {
 		p, err := reopen(e.lastIn)
 		if err != nil {
 			return nil, err
@@ -145,7 +145,7 @@ func (e *Export) read(ctx context.Context, s *Search, p *Partition, lines []byte
 		return true
 	})
 	at.revision = p.Reader.Revision(at.next)
-	if p.Log == nil && r.last != (logdir.Bookmark{}) {
+	if p.Log == nil && r.last != (logreader.Bookmark{}) {
 		e.last, e.lastIn = r.last, p.Partition
 	}
 	if err == nil && at.next >= at.to {

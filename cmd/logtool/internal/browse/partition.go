@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
 	"github.com/seglog/seglog/record"
 )
 
@@ -22,7 +23,7 @@ type Partition struct {
 	logdir.Target
 	// Err is why it cannot be opened. Use sets the other fields.
 	Err    error
-	Reader logdir.Reader
+	Reader logreader.Reader
 	Log    *seglog.Log // nil on a broker
 	// End is the high watermark, and Stable the last stable offset.
 	Start, Stable, End int64
@@ -52,7 +53,7 @@ func (p *Partition) watched(batches iter.Seq2[record.Batch, error]) iter.Seq2[re
 // Use makes p read from an open log, and notes its offsets. With `durable`, the partition ends at the
 // durable offset, as it does for the consumers of a server that syncs. An error means that the last stable
 // offset is unknown, and p is usable anyway.
-func (p *Partition) Use(reader logdir.Reader, durable bool) error {
+func (p *Partition) Use(reader logreader.Reader, durable bool) error {
 	p.Reader = reader
 	p.Log, _ = reader.(*seglog.Log)
 	stable, err := reader.LastStableOffset() // before the end, which only grows

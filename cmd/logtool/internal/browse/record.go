@@ -7,7 +7,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/record"
 )
@@ -77,7 +77,7 @@ func describeBatch(b record.Batch) Batch {
 }
 
 // Batches returns a page of the batches in [from, to), and the offset of the next page or -1.
-func (p *Partition) Batches(ctx context.Context, locator *logdir.Locator, from, to int64) (all []Batch, next int64) {
+func (p *Partition) Batches(ctx context.Context, locator *ondisk.Locator, from, to int64) (all []Batch, next int64) {
 	if from >= to {
 		return nil, -1
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
 	"github.com/seglog/seglog/cmd/logtool/internal/match"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
@@ -74,7 +74,7 @@ type partitionReader struct {
 	*Search
 	ctx      context.Context
 	p        *Partition
-	outcomes logdir.Outcomes
+	outcomes logreader.Outcomes
 	it       record.Iterator
 	open     []seglog.Transaction
 	missing  []seglog.OffsetRange
@@ -89,7 +89,7 @@ type partitionReader struct {
 	// An export needs no previews. It needs its times, the last batch, and the record that was last passed to take.
 	times      app.Times
 	noPreviews bool
-	last       logdir.Bookmark
+	last       logreader.Bookmark
 	matched    *record.Record
 	key, value *decoding.Part
 }
@@ -99,7 +99,7 @@ func (s *Search) reader(ctx context.Context, p *Partition) *partitionReader {
 		s.pattern = match.New(s.Pattern)
 	}
 	s.Decode.SetLog(p.Reader)
-	r := &partitionReader{Search: s, ctx: ctx, p: p, outcomes: logdir.NewOutcomes(p.Reader)}
+	r := &partitionReader{Search: s, ctx: ctx, p: p, outcomes: logreader.NewOutcomes(p.Reader)}
 	if p.Stable < p.End {
 		r.open, _ = p.Reader.Transactions() // without them, the records of open transactions have no label
 	}
@@ -205,7 +205,7 @@ func (r *partitionReader) scan(from, to int64, stop func() bool, take func(Row) 
 		}
 		passGaps(min(to, b.NextOffset()))
 		r.bytes += b.Size()
-		r.last = logdir.BookmarkOf(b)
+		r.last = logreader.BookmarkOf(b)
 		last, err := r.scanBatch(b, from, to, take)
 		if errors.Is(err, errRecords) {
 			r.p.Met(b.BaseOffset(), err)

@@ -20,7 +20,8 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/bench"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 )
 
@@ -94,7 +95,7 @@ segments. DIR may be the URL of a partition in a store; then only the remote wor
 	for _, name := range []string{"time", "seed", "segment-bytes", "index-interval", "copy-bytes"} {
 		app.CompleteFlag(cmd, name)
 	}
-	return logdir.ReadsStores(cmd)
+	return preflight.ReadsStores(cmd)
 }
 
 // benchWork lists the workloads for the help.
@@ -165,7 +166,7 @@ func (o *benchOptions) run(ctx context.Context, flags *pflag.FlagSet, args []str
 		return err
 	}
 	if stored := o.app.InStore(dir); stored != nil {
-		o.inStore, size = true, logdir.TotalSize(stored.Segments)
+		o.inStore, size = true, ondisk.TotalSize(stored.Segments)
 	} else {
 		size += log.Tiers().OffloadedBytes
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 )
 
@@ -64,7 +64,7 @@ func completeCommands(cmd *cobra.Command, args []string, toComplete string) ([]s
 }
 
 // nameLists has, for each kind of name, the function that finds them in the local arguments of a command.
-var nameLists = map[string]func(a *app.App, args []string) []string{"TOPIC": logdir.LocalTopics, "GROUP": offsets.LocalGroups}
+var nameLists = map[string]func(a *app.App, args []string) []string{"TOPIC": selection.LocalTopics, "GROUP": offsets.LocalGroups}
 
 // completeNames makes --topic, --group and the arguments TOPIC and GROUP complete to the names that exist, in cmd
 // and in its subcommands.

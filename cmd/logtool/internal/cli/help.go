@@ -10,7 +10,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 )
 
 // addHelp replaces cobra's help with one that prints the description, then examples, then usage and
@@ -48,7 +49,7 @@ func addHelp(root *cobra.Command) {
 }
 
 // pathsHelp explains the arguments that name files.
-const pathsHelp = logdir.PathsHelp + "\n\n" + logdir.HeldHelp + "\n\n" + logdir.URLHelp
+const pathsHelp = selection.PathsHelp + "\n\n" + preflight.HeldHelp + "\n\n" + selection.URLHelp
 
 // helpTopics explain what many commands have in common. "logtool help NAME" prints one.
 var helpTopics = []struct {
@@ -58,7 +59,7 @@ var helpTopics = []struct {
 	{"paths", "the forms of a PATH, and the URLs of stores", func(*cobra.Command) string { return pathsHelp }},
 	{"times", "how to write times, ages, sizes and numbers", func(*cobra.Command) string { return app.ValuesHelp }},
 	{"kafka", "kafka:// URLs, and the flags for TLS and logins", func(root *cobra.Command) string {
-		return logdir.BrokerHelp + "\n\nFlags:\n" + globalFlags(root, true)
+		return preflight.BrokerHelp + "\n\nFlags:\n" + globalFlags(root, true)
 	}},
 	{"flags", "the global flags", func(root *cobra.Command) string {
 		return "Every command has these flags. \"logtool help kafka\" lists those for a broker.\n\n" + globalFlags(root, false)
@@ -115,7 +116,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 		fmt.Fprintf(w, "\nFlags:\n%s", flags.FlagUsages())
 	}
 	fmt.Fprintf(w, "\nGlobal flags: %s\n", usualFlags)
-	if logdir.TakesBrokers(cmd) {
+	if preflight.TakesBrokers(cmd) {
 		fmt.Fprintf(w, "For kafka://: --%s\n", strings.Join(app.ClientFlags, ", --"))
 	}
 	fmt.Fprint(w, "See also: logtool help paths, times, kafka or flags\n")

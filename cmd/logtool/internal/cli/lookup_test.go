@@ -14,7 +14,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -55,7 +55,7 @@ func (l lookedUp) last() (step string, offset int64) {
 // requirePosition compares the position of the answer with that of a separate search.
 func (l lookedUp) requirePosition(t *testing.T, dir string) {
 	t.Helper()
-	found, locator := l.Steps[len(l.Steps)-1], logdir.NewLocator(vfs.OS, dir)
+	found, locator := l.Steps[len(l.Steps)-1], ondisk.NewLocator(vfs.OS, dir)
 	defer locator.Close()
 	position, err := locator.Position(found.Offset)
 	require.NoError(t, err)

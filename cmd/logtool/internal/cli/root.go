@@ -31,7 +31,8 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/trim"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/txn"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/userfile"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 )
 
 // commandPackages lists the constructors of all commands. A new package of commands needs only a
@@ -116,7 +117,7 @@ func newRoot(a *app.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:     "logtool",
 		Short:   "Inspect and repair commit logs in Kafka's format, or serve them as a broker",
-		Long:    "Inspect and repair commit logs in Kafka's format, or serve them as a broker.\n\n" + pathsHelp + "\n\n" + logdir.BrokerHelp + "\n\n" + app.ValuesHelp,
+		Long:    "Inspect and repair commit logs in Kafka's format, or serve them as a broker.\n\n" + pathsHelp + "\n\n" + preflight.BrokerHelp + "\n\n" + app.ValuesHelp,
 		Example: "  logtool demo\n  logtool bench --synthetic\n  logtool serve data\n  logtool ls orders-0",
 		Args:    app.NoCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -157,7 +158,7 @@ func newRoot(a *app.App) *cobra.Command {
 }
 
 // wrap makes every command call App.Begin first, which applies the global flags and separates usage
-// errors from later ones, and then logdir.CheckPaths.
+// errors from later ones, and then preflight.CheckPaths.
 func wrap(a *app.App, cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		wrap(a, sub)
@@ -168,10 +169,10 @@ func wrap(a *app.App, cmd *cobra.Command) {
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		a.Begin(cmd)
-		if err := logdir.CheckPaths(a, cmd, args); err != nil {
+		if err := preflight.CheckPaths(a, cmd, args); err != nil {
 			return err
 		}
-		err := logdir.SuggestNearest(a, args, run(cmd, args))
+		err := selection.SuggestNearest(a, args, run(cmd, args))
 		return cmp.Or(err, a.StoreDamage())
 	}
 }

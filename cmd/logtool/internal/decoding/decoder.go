@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
 	"github.com/seglog/seglog/cmd/logtool/internal/metarecord"
 	"github.com/seglog/seglog/cmd/logtool/internal/schema"
 	"github.com/seglog/seglog/record"
@@ -130,7 +130,7 @@ func (s *Source) Decoder(topic string) *Decoder {
 
 // SetLog names the log of the next records. It is read if a record alone does not show whether it has a header,
 // or if its name does not show its topic.
-func (d *Decoder) SetLog(log logdir.Reader) {
+func (d *Decoder) SetLog(log logreader.Reader) {
 	if d == nil {
 		return
 	}

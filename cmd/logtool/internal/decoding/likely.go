@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
 	"github.com/seglog/seglog/cmd/logtool/internal/schema"
 	"github.com/seglog/seglog/record"
 )
@@ -42,7 +42,7 @@ type evidence struct {
 	subjectAsked time.Time
 	subjectErr   error
 
-	unsampled logdir.Reader // may be nil
+	unsampled logreader.Reader // may be nil
 	// fits and misfits count the sampled data that may be numbers, by its size.
 	fits, misfits [maxNumbersBytes + 1]int
 }
@@ -115,7 +115,7 @@ func (f *framed) sample() {
 }
 
 // sampleFrom returns the offset that it has reached. It leaves errors to the reader of those records.
-func (f *framed) sampleFrom(log logdir.Reader, from, to int64) (next int64) {
+func (f *framed) sampleFrom(log logreader.Reader, from, to int64) (next int64) {
 	if from >= to || f.proven {
 		return to
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/kafkadump"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
 	"github.com/seglog/seglog/cmd/logtool/internal/metarecord"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -40,7 +40,7 @@ func (d *Decoder) Control(r *record.Record) *Part {
 
 // metadataTopicOf recognizes a snapshot, or a copy that is not named like a partition: by the directory that it is
 // in, or by its first record. It returns "" for any other log.
-func metadataTopicOf(ctx context.Context, reader logdir.Reader) string {
+func metadataTopicOf(ctx context.Context, reader logreader.Reader) string {
 	log, ok := reader.(*seglog.Log)
 	if !ok {
 		return ""

@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
 	"github.com/seglog/seglog/cmd/logtool/internal/schema"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/checkpoint"
@@ -43,12 +44,12 @@ func (s *Schemas) UseFile(decode schema.Decoder) { s.files[""] = decode }
 type Place struct {
 	Name string
 	// Open returns a nil log if there is no such topic. Otherwise the caller calls release.
-	Open func(context.Context) (log logdir.Reader, release func(), err error)
+	Open func(context.Context) (log logreader.Reader, release func(), err error)
 }
 
 // Unless returns a place that fails with `refusal` if it has the topic. refusal may be nil.
 func (p Place) Unless(refusal error) Place {
-	return Place{p.Name, func(ctx context.Context) (logdir.Reader, func(), error) {
+	return Place{p.Name, func(ctx context.Context) (logreader.Reader, func(), error) {
 		log, release, err := p.Open(ctx)
 		if log == nil || err != nil || refusal == nil {
 			return log, release, err
@@ -68,7 +69,7 @@ func Beside(a *app.App, t logdir.Target, dirs []*logdir.Dir) Place {
 	if t.Home != nil {
 		home = t.Home.Path
 	}
-	return Place{home, func(ctx context.Context) (logdir.Reader, func(), error) {
+	return Place{home, func(ctx context.Context) (logreader.Reader, func(), error) {
 		for _, dir := range append([]string{home}, sameCluster(a, home, dirs)...) {
 			path := filepath.Join(dir, schema.Topic+"-0")
 			if _, err := a.FS.Stat(path); !errors.Is(err, fs.ErrNotExist) {
@@ -94,7 +95,7 @@ func sameCluster(a *app.App, home string, dirs []*logdir.Dir) (paths []string) {
 }
 
 func at(a *app.App, path string) Place {
-	return Place{path, func(context.Context) (logdir.Reader, func(), error) {
+	return Place{path, func(context.Context) (logreader.Reader, func(), error) {
 		log, err := a.OpenLog(path)
 		if err != nil {
 			return nil, nil, err
@@ -107,7 +108,7 @@ var errDenied = errors.New("the cluster denies it")
 
 // OnBroker returns the place in a cluster.
 func OnBroker(a *app.App, c *kafka.Client) Place {
-	return Place{c.URL, func(ctx context.Context) (logdir.Reader, func(), error) {
+	return Place{c.URL, func(ctx context.Context) (logreader.Reader, func(), error) {
 		t, err := c.Topic(ctx, schema.Topic)
 		switch {
 		case errors.As(err, new(*kafka.MissingError)):
@@ -119,7 +120,7 @@ func OnBroker(a *app.App, c *kafka.Client) Place {
 			return nil, nil, err
 		}
 		err = c.Refresh(ctx, t.Partitions[:1])
-		return logdir.BrokerReader(a, t.Partitions[0]), func() {}, cmp.Or(err, t.Partitions[0].Err)
+		return logreader.BrokerReader(a, t.Partitions[0]), func() {}, cmp.Or(err, t.Partitions[0].Err)
 	}}
 }
 
@@ -128,7 +129,7 @@ type replayed struct {
 	table    *schema.Table
 	registry *schema.Registry
 	next     int64
-	last     logdir.Bookmark
+	last     logreader.Bookmark
 }
 
 // replay reads what is new in the topic at a place. It starts over if the topic has changed otherwise.
@@ -158,7 +159,7 @@ func (s *Schemas) replay(ctx context.Context, place Place) (*schema.Registry, er
 	return r.registry, nil
 }
 
-func (r *replayed) read(ctx context.Context, log logdir.Reader, from, to int64) error {
+func (r *replayed) read(ctx context.Context, log logreader.Reader, from, to int64) error {
 	if local, ok := log.(*seglog.Log); ok {
 		if stats, _ := local.Stats(); len(stats.Recovery.Missing) > 0 { // the read reports an error
 			r.table.Damage = app.Damagef("%v are missing", stats.Recovery.Missing[0])
@@ -176,7 +177,7 @@ func (r *replayed) read(ctx context.Context, log logdir.Reader, from, to int64) 
 		} else if err != nil {
 			return err
 		}
-		r.last = logdir.BookmarkOf(b)
+		r.last = logreader.BookmarkOf(b)
 		for rec, err := range b.Records(&it) {
 			if err != nil {
 				r.table.Damage = app.Damagef("offsets %d to %d: %v", b.BaseOffset(), b.LastOffset(), err)

@@ -1,38 +1,36 @@
 package logdir
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
-	"unicode/utf16"
-	"unicode/utf8"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/javaprops"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
-	"github.com/seglog/seglog/internal/files/textfile"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// readServerProperties loads a broker's server.properties into a.Broker and returns its log
+// ReadServerProperties loads a broker's server.properties into a.Broker and returns its log
 // directories.
-func readServerProperties(a *app.App, path string) ([]string, error) {
+func ReadServerProperties(a *app.App, path string) ([]string, error) {
 	data, err := vfs.ReadFile(a.FS, path, 1<<20)
 	if err != nil {
 		return nil, err
 	}
-	props, err := ParseServerProperties(data)
+	props, err := javaprops.Parse(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %v", path, err)
 	}
-	dirs := splitList(cmp.Or(props["log.dirs"], props["log.dir"]) + "," + props["metadata.log.dir"])
+	dirs := SplitList(cmp.Or(props["log.dirs"], props["log.dir"]) + "," + props["metadata.log.dir"])
 	if len(dirs) == 0 {
 		return nil, fmt.Errorf("%s has no log.dirs", path)
 	}
@@ -79,12 +77,12 @@ func (d *Dir) MetadataDir() string {
 		}
 		return given
 	}
-	if len(d.metadata) > 0 {
+	if len(d.Metadata) > 0 {
 		return d.Path
 	}
 	own, _ := d.Identity()
 	for _, path := range slices.Sorted(maps.Keys(d.App.LogDirs)) {
-		if other := listed(d.App, path); other != nil && len(other.metadata) > 0 {
+		if other := Listed(d.App, path); other != nil && len(other.Metadata) > 0 {
 			if id, err := other.Identity(); err == nil && id.ClusterID == own.ClusterID && id.NodeID == own.NodeID {
 				return other.Path
 			}
@@ -117,47 +115,11 @@ func (d *Dir) Checkpointed(file string, p layout.Dir) (int64, bool) {
 	return offset, ok
 }
 
-// ParseServerProperties parses a server.properties file.
-func ParseServerProperties(data []byte) (map[string]string, error) {
-	text, err := forJava(data)
-	if err = cmp.Or(err, checkWideKeys(data)); err != nil {
-		return nil, err
-	}
-	return checkpoint.ParseProperties(text)
-}
-
-// checkWideKeys refuses a file in UTF-16 with a key that no setting can have. A line that was appended in another
-// encoding decodes to such a key, which would be ignored.
-func checkWideKeys(data []byte) error {
-	if !textfile.IsUTF16(data) {
-		return nil
-	}
-	text, err := forJava(data)
-	first := 0
-	for key, line := range checkpoint.LinesOfProperties(text) {
-		if key != "" && key[0] >= utf8.RuneSelf && (first == 0 || line < first) {
-			first = line
+func SplitList(list string) (items []string) {
+	for item := range strings.SplitSeq(list, ",") {
+		if item = strings.TrimSpace(item); item != "" {
+			items = append(items, item)
 		}
 	}
-	if err == nil && first > 0 {
-		return &textfile.Error{Line: first, Cause: "the key is not ASCII, as after appending other text to a file in UTF-16"}
-	}
-	return err
-}
-
-// forJava converts the text that editors save to Java's format, which is ISO 8859-1 with \uXXXX escapes. A file with
-// other bytes is in that format already.
-func forJava(data []byte) (escaped []byte, err error) {
-	text, err := textfile.Decode(data, textfile.Refuse)
-	if err != nil && !bytes.Contains(data, []byte{0}) {
-		return textfile.Decode(data, textfile.Keep)
-	}
-	for _, unit := range utf16.Encode([]rune(string(text))) {
-		if unit < utf8.RuneSelf {
-			escaped = append(escaped, byte(unit))
-		} else {
-			escaped = fmt.Appendf(escaped, `\u%04x`, unit)
-		}
-	}
-	return escaped, err
+	return items
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/engine/logfiles"
@@ -26,12 +27,12 @@ import (
 const maxMissing = 100
 
 // Missing returns the partitions that should have a directory, but have none or an emptied one.
-func (d *Dir) Missing() []layout.Dir { return d.missingAmong(anyPartition) }
+func (d *Dir) Missing() []layout.Dir { return d.MissingAmong(anyPartition) }
 
 func anyPartition(layout.Dir) bool { return true }
 
-func (d *Dir) missingAmong(wanted func(layout.Dir) bool) []layout.Dir {
-	missing := d.listedButAbsent(wanted)
+func (d *Dir) MissingAmong(wanted func(layout.Dir) bool) []layout.Dir {
+	missing := d.ListedButAbsent(wanted)
 	for _, p := range d.inferMissing() {
 		if len(missing) < maxMissing && wanted(p) && !slices.Contains(missing, p) {
 			missing = append(missing, p)
@@ -42,7 +43,7 @@ func (d *Dir) missingAmong(wanted func(layout.Dir) bool) []layout.Dir {
 
 // RefuseLost returns an error if the directory lists a partition that is absent.
 func (d *Dir) RefuseLost() error {
-	lost := d.listedButAbsent(anyPartition)
+	lost := d.ListedButAbsent(anyPartition)
 	if len(lost) == 0 {
 		return nil
 	}
@@ -80,24 +81,24 @@ func ExplainAbsent(a *app.App, path string, err error) error {
 	if _, absent := a.FS.Stat(path); !errors.Is(absent, fs.ErrNotExist) {
 		return err
 	}
-	if !isMissing(a, path) {
+	if !IsMissing(a, path) {
 		return err
 	}
 	return app.Hint(app.Damagef("%w", err), "the partition's directory is missing: put it back, fetch it with repair --remote URL if it was shipped, "+
 		"restore a one-time backup, or give it up with repair --yes; see docs/operate/absent-partition.md")
 }
 
-// isMissing reports whether path is that of a partition in the result of Missing.
-func isMissing(a *app.App, path string) bool {
+// IsMissing reports whether path is that of a partition in the result of Missing.
+func IsMissing(a *app.App, path string) bool {
 	path = filepath.Clean(path)
 	name, err := layout.ParseDir(filepath.Base(path))
 	d := At(a, filepath.Dir(path))
-	return err == nil && d != nil && len(d.missingAmong(func(p layout.Dir) bool { return p == name })) > 0
+	return err == nil && d != nil && len(d.MissingAmong(func(p layout.Dir) bool { return p == name })) > 0
 }
 
-// listedButAbsent uses seglog.partitions. That is valid beside a writer, which records a deletion before it
+// ListedButAbsent uses seglog.partitions. That is valid beside a writer, which records a deletion before it
 // renames the directory.
-func (d *Dir) listedButAbsent(wanted func(layout.Dir) bool) (missing []layout.Dir) {
+func (d *Dir) ListedButAbsent(wanted func(layout.Dir) bool) (missing []layout.Dir) {
 	if d.BelongsToBroker() {
 		return nil
 	}
@@ -142,7 +143,7 @@ func (d *Dir) inferMissing() (missing []layout.Dir) {
 			missing = append(missing, p)
 		}
 	}
-	if missing == nil || HeldByWriter(d.App.FS, d.Path) {
+	if missing == nil || ondisk.HeldByWriter(d.App.FS, d.Path) {
 		return nil
 	}
 	return missing
@@ -196,24 +197,24 @@ func (d *Dir) describe(missing []layout.Dir) string {
 	return fmt.Sprintf("%s lacks partitions of its topics: %s", d.Path, names.String())
 }
 
-// leaveOut gives the run exit status 3 if any of the wanted partitions is missing, or is back after its deletion.
-func (d *Dir) leaveOut(wanted func(layout.Dir) bool) {
+// LeaveOut gives the run exit status 3 if any of the wanted partitions is missing, or is back after its deletion.
+func (d *Dir) LeaveOut(wanted func(layout.Dir) bool) {
 	for _, deleted := range d.deleted {
 		if p, _ := layout.ParseDir(filepath.Base(deleted.Path)); wanted(p) {
-			leaveOutDeleted(d.App, deleted)
+			LeaveOutDeleted(d.App, deleted)
 		}
 	}
-	if missing := d.missingAmong(wanted); len(missing) > 0 {
+	if missing := d.MissingAmong(wanted); len(missing) > 0 {
 		d.App.Incomplete("%s; to see what you can do, run logtool repair %s", d.describe(missing), typed.ShellWord(d.PartitionPath(missing[0])))
 	}
 }
 
-func leaveOutDeleted(a *app.App, deleted *logfiles.DeletedError) {
+func LeaveOutDeleted(a *app.App, deleted *logfiles.DeletedError) {
 	a.Incomplete("%s is left out: %v", deleted.Path, deleted)
 }
 
-// deletedError returns an error if the target is the folder of a deleted partition.
-func (t Target) deletedError() *logfiles.DeletedError {
+// DeletedError returns an error if the target is the folder of a deleted partition.
+func (t Target) DeletedError() *logfiles.DeletedError {
 	if t.Home != nil {
 		for _, deleted := range t.Home.deleted {
 			if filepath.Base(deleted.Path) == t.Name() {
@@ -224,34 +225,11 @@ func (t Target) deletedError() *logfiles.DeletedError {
 	return nil
 }
 
-// Cover gives the run exit status 3 if the named directories lack a partition of a wanted topic. Select does that itself.
-func (s *Selection) Cover(wanted func(topic string) bool) {
-	for _, d := range s.Dirs {
-		d.leaveOut(func(p layout.Dir) bool { return wanted(p.Topic) })
-	}
-}
-
-// Lost returns the partitions of the wanted topics that the named directories list and lack, with their topic ids.
-func (s *Selection) Lost(wanted func(topic string) bool) map[layout.Dir][16]byte {
-	lost := map[layout.Dir][16]byte{}
-	for _, d := range s.Dirs {
-		absent := d.listedButAbsent(func(p layout.Dir) bool { return wanted(p.Topic) })
-		if len(absent) == 0 {
-			continue
-		}
-		list, _ := partitionlist.Read(d.App.FS, d.Path) // listedButAbsent has read it too
-		for _, p := range absent {
-			lost[p] = list.Get(filepath.Base(d.PartitionPath(p))).TopicID
-		}
-	}
-	return lost
-}
-
 // CoverTopics gives the run exit status 3 if the log directory at path lacks a partition of the given topics, or without
 // topics, of any. It serves commands that do not call Select.
 func CoverTopics(a *app.App, path string, topics ...string) {
 	if d, ok, _ := Find(a, path); ok { // the command reports errors itself
-		d.leaveOut(func(p layout.Dir) bool { return cmp.Or(topics...) == "" || slices.Contains(topics, p.Topic) })
+		d.LeaveOut(func(p layout.Dir) bool { return cmp.Or(topics...) == "" || slices.Contains(topics, p.Topic) })
 	}
 }
 

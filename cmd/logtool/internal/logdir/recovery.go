@@ -50,15 +50,3 @@ func (t Target) overflow() (health.IndexOverflow, bool) {
 		Fix:       fmt.Sprintf("in Kafka, raise the segment.index.bytes of %s, or set its index.interval.bytes to %d or more", t.Topic, least),
 	}, true
 }
-
-// CheckRecovery refuses a change that would keep the broker from starting. A change to one log removes the
-// clean shutdown marker of its whole directory, so every partition counts. Commands that open the whole
-// directory need no such check, because they write the marker again.
-func (g *Guard) CheckRecovery(t Target) error {
-	if t.Home == nil || !t.Home.Has(layout.CleanShutdownName) || len(t.Home.Overflows()) == 0 {
-		return nil
-	}
-	first := t.Home.Overflows()[0]
-	return g.Refuse(t.Home.App, fmt.Sprintf("the broker would not start afterwards: it would have to recover %s of %s, and %s",
-		first.Segment, first.Partition, first.Cause), first.Fix)
-}

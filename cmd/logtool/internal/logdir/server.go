@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/files/serverfile"
+	"github.com/seglog/seglog/internal/operate/control"
 )
 
 // OffsetsRetention returns the offsetslog.Options.Retention of the directory's broker or server. For a
@@ -32,4 +33,18 @@ func times(n int64, unit time.Duration) time.Duration {
 		return -1
 	}
 	return time.Duration(n) * unit
+}
+
+// IsServed reports whether "logtool serve" holds the directory.
+func (d *Dir) IsServed() bool {
+	server, err := control.Find(d.Path)
+	return server != nil || err != nil
+}
+
+// Server returns a client of the "logtool serve" that holds the log's directory, or nil if there is none.
+func (t Target) Server() (*control.Client, error) {
+	if t.Home == nil {
+		return nil, nil
+	}
+	return control.Find(t.Home.Path)
 }

@@ -199,14 +199,6 @@ func forCommand(o seglog.Options) seglog.Options {
 	return o
 }
 
-// CheckSettings refuses a change that depends on the topic's settings, if those cannot be read.
-func (g *Guard) CheckSettings(t Target) error {
-	if t.Home == nil {
-		return nil
-	}
-	return t.Home.settingsErr()
-}
-
 func (d *Dir) checkSettings() error {
 	_, err := topicfile.Read(d.App.FS, d.Path, nil)
 	return cmp.Or(err, refetch.CheckSettings(d.App.FS, d.Path))

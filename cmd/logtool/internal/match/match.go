@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/escaping"
 )
 
 // minBinary is the least number of bytes that a search in hex must have. Fewer would match by chance.
@@ -133,7 +134,7 @@ func (p *Pattern) search(b []byte, locate func(*expression, []byte) []int) (text
 			return b, []int{i, i + len(p.binary)}
 		}
 	}
-	if p.escapes && app.PlainLen(b) < len(b) && utf8.Valid(b) {
+	if p.escapes && escaping.PlainLen(b) < len(b) && utf8.Valid(b) {
 		if visible := []byte(app.Visible(string(b))); len(visible) != len(b) {
 			if at = locate(p.exact, visible); at != nil {
 				return visible, at

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/escaping"
 )
 
 // This file parses Avro schemas. A schema may come from a topic, and is then used inside a server. goavro
@@ -308,7 +310,7 @@ func (names avroNames) addFields(t *avroType, tree any, namespace string) (err e
 		if err != nil {
 			return inField(f.name, err)
 		}
-		f.prefix = append(appendJSONString(nil, f.name), ':')
+		f.prefix = append(escaping.AppendJSON(nil, f.name), ':')
 		f.byDefault, f.hasDefault = object["default"]
 		t.fields, t.byName = append(t.fields, f), append(t.byName, i)
 	}

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"unicode/utf8"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/escaping"
 )
 
 // This file turns binary Avro into Avro's JSON encoding, with the keys of each object sorted. A decimal
@@ -118,7 +120,7 @@ func (d *avroDecoder) value(t *avroType, depth int) {
 		if i, ok := d.index(t, len(t.branches)); ok && t.branches[i].kind == avroNull {
 			d.out = append(d.out, "null"...)
 		} else if ok {
-			d.out = append(appendJSONString(append(d.out, '{'), t.branches[i].name), ':')
+			d.out = append(escaping.AppendJSON(append(d.out, '{'), t.branches[i].name), ':')
 			d.value(t.branches[i], depth+1)
 			d.out = append(d.out, '}')
 		}
@@ -153,10 +155,10 @@ func (d *avroDecoder) scalar(t *avroType) {
 		}
 	case avroEnum:
 		if i, ok := d.index(t, len(t.symbols)); ok {
-			d.out = appendJSONString(d.out, t.symbols[i])
+			d.out = escaping.AppendJSON(d.out, t.symbols[i])
 		}
 	case avroString:
-		d.out = appendJSONString(d.out, d.text())
+		d.out = escaping.AppendJSON(d.out, d.text())
 	case avroBytes:
 		d.bytes(t, d.take(d.long()))
 	case avroFixed:
@@ -186,7 +188,7 @@ func (d *avroDecoder) bytes(t *avroType, b []byte) {
 	switch {
 	case t.precision == 0:
 		for _, c := range b {
-			d.out = appendJSONRune(d.out, rune(c))
+			d.out = escaping.AppendJSONRune(d.out, rune(c))
 		}
 	case len(b) > maxAvroDigits:
 		d.fail(fmt.Errorf("a decimal has %d bytes", len(b)))
@@ -249,7 +251,7 @@ func (d *avroDecoder) entries(t *avroType, depth int) {
 	for range d.items {
 		key := d.text()
 		keys, order, d.starts = append(keys, key), append(order, len(order)), append(d.starts, len(d.out))
-		d.out = append(appendJSONString(d.out, key), ':')
+		d.out = append(escaping.AppendJSON(d.out, key), ':')
 		d.value(t.items, depth+1)
 		d.out = append(d.out, ',')
 	}
@@ -271,41 +273,4 @@ func (d *avroDecoder) endObject(first int, order []int) {
 	}
 	d.starts = d.starts[:first]
 	d.end('}')
-}
-
-// appendJSONString writes U+FFFD for what is not UTF-8.
-func appendJSONString[S string | []byte](dst []byte, s S) []byte {
-	dst = append(dst, '"')
-	for len(s) > 0 {
-		n := 0
-		for n < len(s) && plainInJSON[s[n]] {
-			n++
-		}
-		dst, s = append(dst, s[:n]...), s[n:]
-		if len(s) > 0 {
-			r, size := utf8.DecodeRuneInString(string(s[:min(len(s), utf8.UTFMax)]))
-			dst, s = appendJSONRune(dst, r), s[size:]
-		}
-	}
-	return append(dst, '"')
-}
-
-var plainInJSON = func() (plain [256]bool) {
-	for c := ' '; c < utf8.RuneSelf; c++ {
-		plain[c] = c != '"' && c != '\\'
-	}
-	return plain
-}()
-
-// appendJSONRune escapes what encoding/json does.
-func appendJSONRune(dst []byte, r rune) []byte {
-	switch {
-	case r == '"' || r == '\\':
-		return append(dst, '\\', byte(r))
-	case r >= '\b' && r <= '\r' && r != '\v':
-		return append(dst, '\\', "btn-fr"[r-'\b'])
-	case r < ' ' || r == '\u2028' || r == '\u2029':
-		return fmt.Appendf(dst, `\u%04x`, r)
-	}
-	return utf8.AppendRune(dst, r)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -122,6 +123,21 @@ func viaGoavro(t require.TestingT, codec *goavro.Codec, value []byte) string {
 	return strings.TrimSpace(sorted.String())
 }
 
+var jsonString = regexp.MustCompile(`"(\\.|[^"\\])*"`)
+
+// respelled gives the strings in a JSON text the escapes that encoding/json chooses, and keeps all else.
+func respelled(t require.TestingT, text []byte) string {
+	return jsonString.ReplaceAllStringFunc(string(text), func(quoted string) string {
+		var value string
+		require.NoError(t, json.Unmarshal([]byte(quoted), &value))
+		var b strings.Builder
+		out := json.NewEncoder(&b)
+		out.SetEscapeHTML(false)
+		require.NoError(t, out.Encode(value))
+		return strings.TrimSpace(b.String())
+	})
+}
+
 func TestAvroAgreesWithGoavro(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := drawType(t, "shop.T", 3, false)
@@ -136,10 +152,10 @@ func TestAvroAgreesWithGoavro(t *testing.T) {
 
 		got, err := ours.decode(value)
 		require.NoError(t, err)
-		require.Equal(t, viaGoavro(t, codec, value), string(got.JSON), "%s", text)
+		require.Equal(t, viaGoavro(t, codec, value), respelled(t, got.JSON), "%s", text)
 		encoded, _, err := ours.encode(Input{JSON: got.JSON})
 		require.NoError(t, err, "%s", got.JSON)
-		require.Equal(t, string(got.JSON), viaGoavro(t, codec, encoded), "%s", text)
+		require.Equal(t, respelled(t, got.JSON), viaGoavro(t, codec, encoded), "%s", text)
 	})
 }
 

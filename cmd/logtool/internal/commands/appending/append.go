@@ -15,6 +15,8 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -83,7 +85,7 @@ flight, and a record counts as appended when the broker has acknowledged it with
 	flags.BoolVar(&opts.sync, "sync", false, "fsync after each batch, not only at the end")
 	flags.Var((*app.SizeFlag)(&opts.maxLine), "max-line", "maximum length of an input line")
 	opts.subjects.addFlags(cmd)
-	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
+	opts.AddConfirmFlags(cmd, safety.YesAnyway)
 	opts.AddForceFlag(cmd)
 	opts.AddReplicasFlag(cmd)
 	return cmd
@@ -98,7 +100,7 @@ type appendOptions struct {
 	setAside     bool
 	maxLine      int64
 	subjects     subjects
-	logdir.Guard
+	safety.Guard
 }
 
 func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
@@ -207,9 +209,9 @@ func (o *appendOptions) open(a *appender, dir string) (batchSink, error) {
 	return o.app.OpenToWrite(dir, opts)
 }
 
-// onePartition is logdir.OnePath, but does not take the name of a topic for the only partition that is not lost.
+// onePartition is selection.OnePath, but does not take the name of a topic for the only partition that is not lost.
 func (o *appendOptions) onePartition(arg string) (string, error) {
-	path, err := logdir.OnePath(o.app, arg)
+	path, err := selection.OnePath(o.app, arg)
 	if _, absent := o.app.FS.Stat(arg); err != nil || path == arg || absent == nil {
 		return path, err
 	}

@@ -9,7 +9,8 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 )
 
@@ -19,7 +20,7 @@ func (o *appendOptions) connect(sending context.Context, a *appender, url string
 	if u, err := kafka.ParseURL(url); err == nil && (u.Topic == "" || strings.ContainsAny(u.Topic, "*?[")) {
 		return app.UsageErrorf("append needs one topic, as in %s/orders", u.Cluster())
 	}
-	c, u, err := logdir.Connect(o.app, url)
+	c, u, err := brokerclient.Connect(o.app, url)
 	if err != nil {
 		return err
 	}
@@ -36,7 +37,7 @@ func (o *appendOptions) connect(sending context.Context, a *appender, url string
 			return err
 		}
 	}
-	parts, err := logdir.Partitions(o.app, c, u)
+	parts, err := selection.Partitions(o.app, c, u)
 	if missing := (*kafka.MissingError)(nil); errors.As(err, &missing) && missing.Partition < 0 {
 		return app.Hint(missing, "the same command with --create, or logtool topics list "+c.URL)
 	} else if err != nil {

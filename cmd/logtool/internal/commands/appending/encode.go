@@ -10,8 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
 	"github.com/seglog/seglog/cmd/logtool/internal/schema"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -72,9 +74,9 @@ func placeOf(a *app.App, dir string, wait func()) (place decoding.Place, topic s
 	if err != nil {
 		return place, "", app.UsageErrorf("%w", err)
 	}
-	place.Open = func(ctx context.Context) (logdir.Reader, func(), error) {
+	place.Open = func(ctx context.Context) (logreader.Reader, func(), error) {
 		wait()
-		c, _, err := logdir.Connect(a, dir)
+		c, _, err := brokerclient.Connect(a, dir)
 		if err != nil {
 			return nil, nil, err
 		}

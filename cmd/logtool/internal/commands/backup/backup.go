@@ -14,6 +14,9 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -68,7 +71,7 @@ type backupOptions struct {
 }
 
 func (o *backupOptions) run(ctx context.Context, dir, url string) error {
-	if logdir.IsURL(o.app, dir) {
+	if preflight.IsURL(o.app, dir) {
 		return app.UsageErrorf("the first argument is a URL; backup takes the directory first, and then the URL")
 	}
 	store, err := openStore(ctx, o.app, url)
@@ -127,13 +130,13 @@ func (o *backupOptions) run(ctx context.Context, dir, url string) error {
 
 // logDirectory returns the one log directory that an argument names.
 func (o *backupOptions) logDirectory(arg string, store remote.Store) (string, error) {
-	if err := cmp.Or(logdir.RefuseBackup(o.app, arg), logdir.RefuseUnfinished(o.app, arg)); err != nil {
+	if err := cmp.Or(safety.RefuseBackup(o.app, arg), safety.RefuseUnfinished(o.app, arg)); err != nil {
 		return "", err
 	}
 	if _, _, err := logdir.Find(o.app, arg); errors.Is(err, fs.ErrPermission) {
 		return "", err
 	}
-	s, err := logdir.Select(o.app, []string{arg}, nil)
+	s, err := selection.Select(o.app, []string{arg}, nil)
 	if err != nil {
 		return "", err
 	}

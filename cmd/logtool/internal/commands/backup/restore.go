@@ -15,7 +15,8 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -59,7 +60,7 @@ A directory that Dir.Backup or Log.Backup wrote is a store too.`,
 	app.CompleteFlag(cmd, "at")
 	cmd.Flags().BoolVar(&opts.DryRun, "dry-run", false, "show what would be restored, and write nothing")
 	cmd.Flags().BoolVar(&opts.KeepRemote, "keep-remote", false, "leave the segments of tiered topics in the store")
-	logdir.AddTopicFlag(cmd, &opts.Topics)
+	selection.AddTopicFlag(cmd, &opts.Topics)
 	AddTimeoutFlag(cmd, &opts.Timeout)
 	return cmd
 }
@@ -84,7 +85,7 @@ func (o *restoreOptions) checkArgs(cmd *cobra.Command, args []string) error {
 		return errors.New("missing argument URL")
 	case len(args) > 2:
 		return errors.New("too many arguments: want URL and DIR; a TIME that contains a space needs quotes")
-	case len(args) == 2 && logdir.IsURL(o.app, args[1]):
+	case len(args) == 2 && preflight.IsURL(o.app, args[1]):
 		return errors.New("the second argument is a URL; restore takes the URL first, and then the directory")
 	case len(args) == 1 && !o.DryRun, len(args) == 2 && args[1] == "":
 		return errors.New("missing argument DIR; only --dry-run needs none")

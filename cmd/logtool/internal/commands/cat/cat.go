@@ -13,6 +13,8 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/lonesegment"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/record"
@@ -129,7 +131,7 @@ group, --from @A only chooses the start, and older records after it are printed 
 	flags.StringVar(&opts.groupName, "group", "", "for kafka://: continue at the offsets of this `GROUP`, and commit new ones")
 	cmd.MarkFlagsMutuallyExclusive("follow", "reverse", "last")
 	cmd.MarkFlagsMutuallyExclusive("group", "reverse", "last")
-	logdir.AddTopicFlag(cmd, &opts.topics)
+	selection.AddTopicFlag(cmd, &opts.topics)
 	opts.filter.addFlags(cmd)
 	app.AllowOutput(cmd, "raw")
 	return cmd
@@ -213,10 +215,10 @@ func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 	if err := o.check(cmd); err != nil {
 		return err
 	}
-	if err := logdir.ShowSnapshotsAsLogs(o.app, args); err != nil {
+	if err := lonesegment.ShowSnapshotsAsLogs(o.app, args); err != nil {
 		return err
 	}
-	s, err := logdir.Select(o.app, args, o.topics)
+	s, err := selection.Select(o.app, args, o.topics)
 	if err != nil {
 		return err
 	}
@@ -226,7 +228,7 @@ func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 	if o.latest && slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.File != "" }) {
 		return app.UsageErrorf("--latest needs a whole partition, not one file: another segment may have newer values")
 	}
-	if c.text.position && len(logdir.ByBroker(s.Logs)) > 0 {
+	if c.text.position && len(selection.ByBroker(s.Logs)) > 0 {
 		return app.UsageErrorf("%%p in --format needs files, and does not apply to a broker")
 	}
 	c.selection = s
@@ -259,7 +261,7 @@ func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 // catter is one run of cat.
 type catter struct {
 	*catOptions
-	selection *logdir.Selection
+	selection *selection.Selection
 	text      recordFormat
 	group     *group    // nil without --group
 	refreshed time.Time // the logs show everything that had arrived by then
@@ -427,10 +429,10 @@ func (c *catter) followAll(ctx context.Context, sources []*source) error {
 		for _, s := range sources {
 			followed = append(followed, s.Target)
 		}
-		if err := logdir.RefreshBrokers(c.app, followed); err != nil {
+		if err := selection.RefreshBrokers(c.app, followed); err != nil {
 			return err
 		}
-		if err := logdir.CheckTopics(c.app, followed); err != nil {
+		if err := selection.CheckTopics(c.app, followed); err != nil {
 			return err
 		}
 		for _, s := range sources {

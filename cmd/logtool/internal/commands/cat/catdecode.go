@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
 )
 
 // decoders is what a run of cat needs to decode keys and values.
@@ -37,7 +38,7 @@ func (c *catter) prepareDecoders() {
 	c.decodesValues = prints('v') || c.filter.value != nil || c.filter.schemaFile != ""
 }
 
-func (c *catter) decoderOf(t logdir.Target, log logdir.Reader) *decoding.Decoder {
+func (c *catter) decoderOf(t logdir.Target, log logreader.Reader) *decoding.Decoder {
 	place := decoding.Beside(c.app, t, c.selection.Dirs)
 	schemas := c.sources[place.Name]
 	if schemas == nil {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -35,7 +37,7 @@ func partitionOf(t logdir.Target) offsetslog.TopicPartition {
 }
 
 // openGroup reads the group's offsets. It refuses a group with members and a share group, because no commit would succeed.
-func openGroup(ctx context.Context, s *logdir.Selection, name string) (*group, error) {
+func openGroup(ctx context.Context, s *selection.Selection, name string) (*group, error) {
 	if len(s.Logs) == 0 {
 		return nil, nil
 	}
@@ -76,7 +78,7 @@ func (g *group) start(s *source, from app.OffsetFlag) (app.OffsetFlag, error) {
 	if s.span.From.IsSet() {
 		g.app.WarnOnce("--from applies only to partitions in which group %q has no offset; see logtool offsets reset", g.name)
 	}
-	check, err := s.log.CheckPosition(committed.offset, logdir.BrokerRevision(committed.epoch))
+	check, err := s.log.CheckPosition(committed.offset, logreader.BrokerRevision(committed.epoch))
 	if err != nil {
 		return from, err
 	}

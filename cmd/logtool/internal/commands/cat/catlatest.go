@@ -10,6 +10,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/record"
@@ -147,7 +148,7 @@ func (l *latest) collect(ctx context.Context) error {
 			return err
 		}
 		l.next, l.counted = max(from, min(stable, end)), end // an open transaction may yet commit
-		if err := logdir.RefreshBrokers(l.app, []logdir.Target{l.Target}); err != nil {
+		if err := selection.RefreshBrokers(l.app, []logdir.Target{l.Target}); err != nil {
 			return err
 		}
 		check, err := l.refresh()

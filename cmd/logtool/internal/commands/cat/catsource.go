@@ -14,6 +14,10 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
+	"github.com/seglog/seglog/cmd/logtool/internal/lonesegment"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/compaction"
@@ -28,10 +32,10 @@ import (
 type source struct {
 	*catter
 	logdir.Target
-	log      logdir.Reader
-	locator  logdir.Locator
+	log      logreader.Reader
+	locator  ondisk.Locator
 	flat     *storefs.Flat // may be nil
-	outcomes logdir.Outcomes
+	outcomes logreader.Outcomes
 	decoder  *decoding.Decoder
 	place    recordPlace
 	topicID  checkpoint.UUID // this and the next field are only for --follow and --latest
@@ -75,21 +79,21 @@ var errEnough = errors.New("enough records")
 
 // openSource opens a log. One that was added during --follow is read from its start.
 func (c *catter) openSource(t logdir.Target, added bool) (*source, error) {
-	if t.File != "" && !logdir.IsLogFile(t.File) {
+	if t.File != "" && !ondisk.IsLogFile(t.File) {
 		return nil, app.Hint(fmt.Errorf("%s has no record batch at its beginning, and is no file of a log", t.File),
 			"if it is compressed, an archive or a pipe, save its segment as a file")
 	}
 	if c.follow && t.File != "" {
 		c.app.Warnf("--follow ends with the segment %s; to follow the log, name %s", t.File, t.Path)
 	} else if t.File == "" && t.Broker == nil && !t.Implicit {
-		logdir.WarnOfRenamed(c.app, t.Path)
+		lonesegment.WarnOfRenamed(c.app, t.Path)
 	}
-	log, err := logdir.OpenReader(c.app, t)
+	log, err := logreader.OpenReader(c.app, t)
 	if err != nil {
 		return nil, err
 	}
-	s := &source{catter: c, Target: t, log: log, locator: logdir.NewLocator(c.app.FS, t.Path),
-		outcomes: logdir.NewOutcomes(log), consumed: -1, awaited: -1, decoder: c.decoderOf(t, log)}
+	s := &source{catter: c, Target: t, log: log, locator: ondisk.NewLocator(c.app.FS, t.Path),
+		outcomes: logreader.NewOutcomes(log), consumed: -1, awaited: -1, decoder: c.decoderOf(t, log)}
 	if err := cmp.Or(s.bound(added), s.locateOffloaded()); err != nil {
 		s.close()
 		return nil, err
@@ -121,7 +125,7 @@ func (s *source) locateOffloaded() (err error) {
 	}
 	s.flat, err = s.app.Flat(s.Path)
 	if s.flat != nil {
-		s.locator = logdir.NewLocator(s.flat, s.Path)
+		s.locator = ondisk.NewLocator(s.flat, s.Path)
 	}
 	return err
 }
@@ -450,7 +454,7 @@ func (s *source) refresh() (seglog.PositionCheck, error) {
 // checkTopics fails if the topic of a broker's partition was deleted while it was read. A fetch names its topic, so it
 // may have got records of a new topic with the same name.
 func checkTopics(ctx context.Context, read []logdir.Target) error {
-	for client, parts := range logdir.ByBroker(read) {
+	for client, parts := range selection.ByBroker(read) {
 		if err := client.CheckTopics(ctx, parts); err != nil {
 			return err
 		}

@@ -5,10 +5,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
 )
 
 // Commands returns the commands of this package.
 func Commands(a *app.App) []*cobra.Command {
-	return []*cobra.Command{logdir.ReachesBrokers(logdir.ReadsStores(newCatCommand(a)))}
+	return []*cobra.Command{preflight.ReachesBrokers(preflight.ReadsStores(newCatCommand(a)))}
 }

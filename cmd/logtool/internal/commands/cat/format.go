@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
+	"github.com/seglog/seglog/cmd/logtool/internal/escaping"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 )
@@ -216,7 +217,7 @@ func appendText(dst, b []byte) []byte {
 
 // safeLen returns the number of bytes before the first control character or invalid UTF-8.
 func safeLen(b []byte) int {
-	n := app.PlainLen(b)
+	n := escaping.PlainLen(b)
 	for n < len(b) {
 		r, size := utf8.DecodeRune(b[n:])
 		if r == utf8.RuneError && size == 1 || unicode.IsControl(r) {
@@ -224,7 +225,7 @@ func safeLen(b []byte) int {
 		}
 		n += size
 		if size == 1 {
-			n += app.PlainLen(b[n:])
+			n += escaping.PlainLen(b[n:])
 		}
 	}
 	return n

@@ -13,6 +13,9 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/operate/control"
 )
@@ -55,8 +58,8 @@ dirty part of the log; with less, it makes several passes.`,
 	flags.Var((*app.SizeFlag)(&opts.rate), "max-rate", "limit on bytes read plus written per second")
 	flags.BoolVar(&opts.active, "active", false, "seal the active segment, and compact it too")
 	flags.BoolVar(&opts.full, "full", false, "also compact the part of the log that is already clean")
-	logdir.AddTopicFlag(cmd, &opts.topics)
-	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
+	selection.AddTopicFlag(cmd, &opts.topics)
+	opts.AddConfirmFlags(cmd, safety.YesAnyway)
 	opts.AddForceFlag(cmd)
 	for _, name := range []string{"min-lag", "delete-retention", "map-bytes", "segment-bytes", "max-rate"} {
 		app.CompleteFlag(cmd, name)
@@ -70,13 +73,13 @@ type compactOptions struct {
 	mapBytes, segmentBytes, rate int64
 	full, active                 bool
 	topics                       []string
-	logdir.Guard
+	safety.Guard
 
 	opened map[*logdir.Dir]*seglog.Dir
 }
 
 func (o *compactOptions) run(ctx context.Context, args []string) error {
-	s, err := logdir.SelectToRewrite(o.app, args, o.topics, "compact")
+	s, err := selection.SelectToRewrite(o.app, args, o.topics, "compact")
 	if err != nil {
 		return err
 	}
@@ -99,7 +102,7 @@ func (o *compactOptions) run(ctx context.Context, args []string) error {
 }
 
 // skipUncompacted drops the logs that a glob has selected, unless their policy is known to be compact.
-func (o *compactOptions) skipUncompacted(s *logdir.Selection) {
+func (o *compactOptions) skipUncompacted(s *selection.Selection) {
 	var skipped app.OrderedSet
 	s.Logs = slices.DeleteFunc(s.Logs, func(t logdir.Target) bool {
 		skip := s.ByPattern(t, o.topics) && !o.Forces(t) && !t.Settings().CleanupPolicy.Compacts()
@@ -113,7 +116,7 @@ func (o *compactOptions) skipUncompacted(s *logdir.Selection) {
 
 // checkUnknownPolicies refuses a log that records no policy. Even a single argument may come from a glob that the shell
 // has expanded.
-func (o *compactOptions) checkUnknownPolicies(s *logdir.Selection) error {
+func (o *compactOptions) checkUnknownPolicies(s *selection.Selection) error {
 	for _, t := range s.Logs {
 		if t.Settings().PolicyKnown || o.Forces(t) {
 			continue
@@ -127,7 +130,7 @@ func (o *compactOptions) checkUnknownPolicies(s *logdir.Selection) error {
 }
 
 // one compacts one log and prints the result.
-func (o *compactOptions) one(ctx context.Context, s *logdir.Selection, t logdir.Target) error {
+func (o *compactOptions) one(ctx context.Context, s *selection.Selection, t logdir.Target) error {
 	if err := o.CheckEnd(t); err != nil {
 		return err
 	}
@@ -139,7 +142,7 @@ func (o *compactOptions) one(ctx context.Context, s *logdir.Selection, t logdir.
 }
 
 // openInDir opens a log through its log directory, so that the cleaner checkpoint is updated.
-func (o *compactOptions) openInDir(s *logdir.Selection, t logdir.Target) (*seglog.Log, error) {
+func (o *compactOptions) openInDir(s *selection.Selection, t logdir.Target) (*seglog.Log, error) {
 	if o.opened[t.Home] == nil {
 		opts := logdir.WriteDirOptions(o.app, t.Home.Path)
 		opts.Topics = map[string]seglog.Options{}
@@ -162,7 +165,7 @@ func (o *compactOptions) openInDir(s *logdir.Selection, t logdir.Target) (*seglo
 }
 
 // compact compacts one log, through the server if one holds it.
-func (o *compactOptions) compact(ctx context.Context, s *logdir.Selection, t logdir.Target) (res seglog.CompactResult, err error) {
+func (o *compactOptions) compact(ctx context.Context, s *selection.Selection, t logdir.Target) (res seglog.CompactResult, err error) {
 	opts := seglog.CompactOptions{
 		DryRun: o.DryRun, Full: o.full, MapBytes: o.mapBytes, BytesPerSecond: o.rate, Now: o.app.Now(),
 		MinLag: o.minLag, DeleteRetention: o.deleteRetention, SegmentBytes: o.segmentBytes, Active: o.active,
@@ -184,13 +187,13 @@ func (o *compactOptions) compact(ctx context.Context, s *logdir.Selection, t log
 	}
 	res, err = control.Compact(ctx, log, opts, progress.Update)
 	if err = errors.Join(err, log.Close()); err == nil && !o.DryRun && t.Implicit {
-		err = logdir.RemoveMarked(o.app, t.Path)
+		err = ondisk.RemoveMarked(o.app, t.Path)
 	}
 	return res, err
 }
 
 // open opens the log for writing, or read-only in a dry run.
-func (o *compactOptions) open(s *logdir.Selection, t logdir.Target) (*seglog.Log, error) {
+func (o *compactOptions) open(s *selection.Selection, t logdir.Target) (*seglog.Log, error) {
 	if t.Implicit && t.Home.Marked && !o.DryRun { // OpenDir would turn a parent of single logs into a log directory
 		return o.openInDir(s, t)
 	}

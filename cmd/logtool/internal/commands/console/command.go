@@ -11,7 +11,9 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/operate/control"
 	"github.com/seglog/seglog/server/access"
 )
@@ -60,7 +62,7 @@ each user logs in, and sees what the ACLs allow.`,
 	flags.BoolVar(&opts.Changes, "allow-changes", false, "make changes through the server or program that holds the directory")
 	cmd.MarkFlagsMutuallyExclusive("allow-changes", "users")
 	cmd.PreRunE = app.RefuseEmpty("a file", "users", "tls-cert", "tls-key", "tls-client-ca")
-	return []*cobra.Command{logdir.ReachesBrokers(logdir.ReadsStoresItself(cmd))}
+	return []*cobra.Command{preflight.ReachesBrokers(preflight.ReadsStoresItself(cmd))}
 }
 
 func run(cmd *cobra.Command, a *app.App, opts Options, users string) (err error) {
@@ -106,11 +108,11 @@ func checkPath(ctx context.Context, a *app.App, path string) error {
 	}
 	defer s.run.Close()
 	s.run.Patience = 0 // a broker may still be starting
-	selection, err := logdir.SelectWhole(s.run, []string{s.path}, nil)
-	if err != nil || !selection.Single {
+	found, err := selection.SelectWhole(s.run, []string{s.path}, nil)
+	if err != nil || !found.Single {
 		return err
 	}
-	log, err := logdir.OpenReader(s.run, selection.Logs[0])
+	log, err := logreader.OpenReader(s.run, found.Logs[0])
 	if app.IsDamage(err) { // the console shows it
 		return nil
 	} else if err != nil {

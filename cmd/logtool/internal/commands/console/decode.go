@@ -7,6 +7,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
 	"github.com/seglog/seglog/cmd/logtool/internal/schema"
 )
 
@@ -14,7 +15,7 @@ import (
 func (r *request) schemasFor(t logdir.Target) *decoding.Source {
 	place := decoding.Beside(r.run, t, r.dirs)
 	if r.live != nil {
-		place = decoding.Place{Open: func(context.Context) (logdir.Reader, func(), error) {
+		place = decoding.Place{Open: func(context.Context) (logreader.Reader, func(), error) {
 			log, err := r.live.Dir.Partition(schema.Topic, 0)
 			if errors.Is(err, seglog.ErrNoPartition) {
 				return nil, nil, nil

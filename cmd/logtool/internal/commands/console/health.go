@@ -14,10 +14,11 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/repair"
 	"github.com/seglog/seglog/cmd/logtool/internal/health"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/internal/cluster/kafka"
@@ -55,7 +56,7 @@ func (r *request) problems() (all []browse.Finding, err error) {
 			all = append(all, browse.Finding{Severity: "damage", Where: p.Cause, Text: text, Fix: fix})
 		}
 	} else if kafka.IsURL(r.path) {
-		c, _, err := logdir.Connect(r.run, r.path)
+		c, _, err := brokerclient.Connect(r.run, r.path)
 		if err != nil {
 			return nil, err
 		}
@@ -133,7 +134,7 @@ func (r *request) check(p *browse.Partition) (*checked, error) {
 	} else if r.live != nil {
 		path = r.live.Dir.Path()
 	}
-	s, err := logdir.SelectWhole(r.run, []string{path}, nil)
+	s, err := selection.SelectWhole(r.run, []string{path}, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/internal/cluster/kafka"
@@ -84,7 +86,7 @@ func openSession(ctx context.Context, a *app.App, path string) (_ *session, err 
 	s := &session{path: path, made: time.Now()}
 	s.run = a.Fork(ctx, &s.notes)
 	s.run.Patience = brokerPatience
-	if kafka.IsURL(path) || !logdir.IsURL(s.run, path) {
+	if kafka.IsURL(path) || !preflight.IsURL(s.run, path) {
 		return s, nil
 	}
 	s.view, err = s.run.OpenURL(path)
@@ -193,7 +195,7 @@ func (r *request) useServer() (err error) {
 	s := &session{}
 	s.run = r.app.Fork(ctx, &s.notes)
 	s.run.Remote = r.live.Dir.Hooks().RemoteOptions().Store
-	s.path = logdir.Through(s.run, "server.invalid", func(context.Context, string) (net.Conn, error) { return r.live.Server.Dial(r.client), nil })
+	s.path = brokerclient.Through(s.run, "server.invalid", func(context.Context, string) (net.Conn, error) { return r.live.Server.Dial(r.client), nil })
 	r.ctx, r.session, r.broker = ctx, s, s.path
 	r.closers = append(r.closers, r.using.Done, cancel, func() { unlink() }, s.run.Close)
 	return nil
@@ -228,7 +230,7 @@ func (r *request) usePath() (err error) {
 	}
 	r.holder, _ = control.Find(r.opts.Path) // another user can still read
 	if r.holder != nil && r.opts.Changes {
-		r.broker = logdir.Through(s.run, "server.invalid", r.holder.DialKafka)
+		r.broker = brokerclient.Through(s.run, "server.invalid", r.holder.DialKafka)
 	}
 	return r.surveyBrokers()
 }
@@ -238,7 +240,7 @@ func (r *request) surveyBrokers() error {
 	if !kafka.IsURL(r.path) {
 		return nil
 	}
-	c, _, err := logdir.Connect(r.run, r.path)
+	c, _, err := brokerclient.Connect(r.run, r.path)
 	if err != nil {
 		return err
 	}
@@ -280,7 +282,7 @@ func (r *request) connect() (*kafka.Client, error) {
 	if r.broker == "" {
 		return nil, errReadOnly
 	}
-	return logdir.ConnectWhole(r.run, r.broker)
+	return brokerclient.ConnectWhole(r.run, r.broker)
 }
 
 // logChange records who has changed what.

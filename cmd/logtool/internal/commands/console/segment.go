@@ -9,7 +9,7 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -80,7 +80,7 @@ func (r *request) segmentPage() (*response, error) {
 		}
 	}
 	d := data{"Strip": s.Choose(base), "Segment": seg, "File": layout.LogName(base)}
-	locator := logdir.NewLocator(fsys, p.Path)
+	locator := ondisk.NewLocator(fsys, p.Path)
 	defer locator.Close()
 	batches, next := p.Batches(r.ctx, &locator, max(from, base, p.Start), min(seg.NextOffset, p.End))
 	if d["Batches"] = batches; next >= 0 {

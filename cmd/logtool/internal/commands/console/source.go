@@ -14,6 +14,8 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -29,7 +31,7 @@ const unnamedLog = "log"
 
 func (r *request) targets() (all []logdir.Target, err error) {
 	if r.live == nil {
-		s, err := logdir.SelectWhole(r.run, []string{r.path}, nil)
+		s, err := selection.SelectWhole(r.run, []string{r.path}, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -127,11 +129,11 @@ func (r *request) open(p *browse.Partition) *browse.Partition {
 	}
 	p.OnDamage = func(offset int64, cause error) { r.checks.Add(r.run, p, offset, cause) }
 	r.opened[p.Path] = true
-	var reader logdir.Reader
+	var reader logreader.Reader
 	if r.live != nil {
 		reader, p.Err = r.live.Dir.Partition(p.Topic, p.Partition)
 	} else {
-		reader, p.Err = logdir.OpenReader(r.run, p.Target)
+		reader, p.Err = logreader.OpenReader(r.run, p.Target)
 	}
 	if p.Err != nil {
 		p.Met(-1, p.Err)

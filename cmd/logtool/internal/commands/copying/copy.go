@@ -16,7 +16,12 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/cluster/mirror"
@@ -26,7 +31,7 @@ import (
 
 // Commands returns the commands of this package.
 func Commands(a *app.App) []*cobra.Command {
-	return []*cobra.Command{logdir.ReachesBrokers(newCopyCommand(a))}
+	return []*cobra.Command{preflight.ReachesBrokers(newCopyCommand(a))}
 }
 
 type copyCommand struct {
@@ -92,7 +97,7 @@ The flags for TLS and SASL apply to the cluster. With two clusters they apply to
 		},
 	}
 	flags := cmd.Flags()
-	logdir.AddTopicFlag(cmd, &c.topics)
+	selection.AddTopicFlag(cmd, &c.topics)
 	c.span.AddFlags(cmd, a.Now)
 	flags.BoolVarP(&c.Follow, "follow", "f", false, "continue as records and topics arrive, and wait out outages")
 	flags.Var((*app.SizeFlag)(&c.BytesPerSecond), "rate", "write at most this much in a second")
@@ -112,7 +117,7 @@ func (c *copyCommand) checkFlags(cmd *cobra.Command) error {
 	switch changed := cmd.Flags().Changed; {
 	case c.from == "" || c.to == "":
 		return app.UsageErrorf("FROM or TO is empty")
-	case !toCluster && logdir.IsURL(c.app, c.to):
+	case !toCluster && preflight.IsURL(c.app, c.to):
 		return app.Hint(app.UsageErrorf("TO must be a directory or a kafka:// URL"), "logtool backup DIR URL writes to a store")
 	case !toCluster && (changed("name") || changed("merge")):
 		return app.UsageErrorf("--name and --merge apply only if TO is a cluster")
@@ -227,9 +232,9 @@ func (c *copyCommand) source(topics []string) (mirror.Source, error) {
 	cluster, err := c.cluster("source", c.from, func(a *app.App) (kafka.Security, error) {
 		switch {
 		case !kafka.IsURL(c.to):
-			return logdir.Security(a)
+			return brokerclient.Security(a)
 		case c.sourceConfig != "":
-			return logdir.SecurityIn(a, c.sourceConfig)
+			return brokerclient.SecurityIn(a, c.sourceConfig)
 		}
 		return kafka.Security{}, nil // the target's password is not for the source
 	})
@@ -239,13 +244,13 @@ func (c *copyCommand) source(topics []string) (mirror.Source, error) {
 func (c *copyCommand) target() (mirror.Target, error) {
 	a := c.app
 	if kafka.IsURL(c.to) {
-		cluster, err := c.cluster("target", c.to, logdir.Security)
+		cluster, err := c.cluster("target", c.to, brokerclient.Security)
 		if err == nil && cluster.URL.Topic != "" {
 			err = app.UsageErrorf("topics keep their names: pass %s as TO, and select them with --topic", cluster.URL.Cluster())
 		}
 		return mirror.ToCluster(cluster, c.name, c.merge), err
 	}
-	if err := cmp.Or(logdir.RefuseBackup(a, c.to), logdir.RefuseUnfinished(a, c.to)); err != nil {
+	if err := cmp.Or(safety.RefuseBackup(a, c.to), safety.RefuseUnfinished(a, c.to)); err != nil {
 		return nil, err
 	}
 	entries, err := a.FS.ReadDir(c.to)
@@ -253,7 +258,7 @@ func (c *copyCommand) target() (mirror.Target, error) {
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, err
-	case home == nil && slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return logdir.IsLogFile(e.Name()) && e.Name() != layout.LockFileName }):
+	case home == nil && slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return ondisk.IsLogFile(e.Name()) && e.Name() != layout.LockFileName }):
 		return nil, app.UsageErrorf("%s is a single log, and TO must be a log directory", c.to)
 	case home != nil && home == logdir.At(a, c.from):
 		return nil, app.UsageErrorf("FROM and TO are the same directory")

@@ -13,6 +13,9 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/internal/cluster/mirror"
 	"github.com/seglog/seglog/internal/engine/logfiles"
@@ -55,8 +58,8 @@ func (l *fileLog) close() {
 
 func openFiles(a *app.App, path string, topics mirror.Patterns, follow bool) (_ *files, err error) {
 	f := &files{app: a, path: path, topics: topics}
-	if !logdir.IsURL(a, path) {
-		return f, cmp.Or(logdir.RefuseBackup(a, path), logdir.RefuseUnfinished(a, path))
+	if !preflight.IsURL(a, path) {
+		return f, cmp.Or(safety.RefuseBackup(a, path), safety.RefuseUnfinished(a, path))
 	}
 	if follow {
 		return nil, app.UsageErrorf("--follow needs a directory or a cluster as FROM: a store is read at its newest point")
@@ -71,7 +74,7 @@ func openFiles(a *app.App, path string, topics mirror.Patterns, follow bool) (_ 
 
 func (f *files) Topics(context.Context) ([]mirror.Topic, error) {
 	logdir.Forget(f.app)
-	s, err := logdir.List(f.app, f.path)
+	s, err := selection.List(f.app, f.path)
 	if err != nil {
 		return nil, err
 	}
@@ -191,7 +194,7 @@ func (f *files) Settings(_ context.Context, topic string) (map[string]string, er
 
 func (f *files) Groups(ctx context.Context) (all mirror.Groups, err error) {
 	logdir.Forget(f.app) // a read-only store of offsets shows one moment
-	s, err := logdir.List(f.app, f.path)
+	s, err := selection.List(f.app, f.path)
 	if err == nil {
 		s.Cover(func(topic string) bool { return topic == offsetslog.Topic || topic == brokermeta.ShareTopic })
 	}

@@ -6,10 +6,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
 )
 
 // Commands returns the commands of this package.
 func Commands(a *app.App) []*cobra.Command {
-	return []*cobra.Command{logdir.ReadsStores(newDumpCommand(a)), logdir.ReadsStores(newLookupCommand(a))}
+	return []*cobra.Command{preflight.ReadsStores(newDumpCommand(a)), preflight.ReadsStores(newLookupCommand(a))}
 }

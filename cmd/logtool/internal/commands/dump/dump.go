@@ -18,7 +18,8 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/kafkadump"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/logfiles"
@@ -68,7 +69,7 @@ The offloaded segments of a local log need --remote.`,
 		Annotations: app.ExitStatus("0 done, 1 could not read, 2 usage, 3 damage found,\n" +
 			"4 no such offset."),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			args, err := logdir.ExpandAll(a, args)
+			args, err := selection.ExpandAll(a, args)
 			if err != nil {
 				return err
 			}
@@ -458,7 +459,7 @@ func (d *dumper) byContent(path, name string) layout.File {
 // an incomplete batch.
 func endsItsLog(fsys vfs.FS, path string, f layout.File) bool {
 	found, err := findSegments(fsys, filepath.Dir(path))
-	if err != nil || f.Kind != layout.Log || !logdir.IsLogFile(strings.TrimSuffix(path, cutSuffix)) {
+	if err != nil || f.Kind != layout.Log || !ondisk.IsLogFile(strings.TrimSuffix(path, cutSuffix)) {
 		return true
 	}
 	return len(found.Bases) == 0 || slices.Max(found.Bases) <= f.Base
@@ -466,7 +467,7 @@ func endsItsLog(fsys vfs.FS, path string, f layout.File) bool {
 
 // heldByWriter reports whether seglog or a broker has locked the directory of the file at path.
 func heldByWriter(fsys vfs.FS, path string) bool {
-	return logdir.HeldByWriter(fsys, filepath.Dir(path))
+	return ondisk.HeldByWriter(fsys, filepath.Dir(path))
 }
 
 // absoluteSpan resolves --from and --to for an index file, where only plain offsets are possible.

@@ -12,7 +12,9 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/files/trace"
 )
 
@@ -65,7 +67,7 @@ func (o *lookupOptions) parseArgs(cmd *cobra.Command, args []string) error {
 }
 
 func (o *lookupOptions) run(dir string) error {
-	dir, err := logdir.OnePath(o.app, dir)
+	dir, err := selection.OnePath(o.app, dir)
 	if err != nil {
 		return err
 	}
@@ -82,7 +84,7 @@ func (o *lookupOptions) run(dir string) error {
 	}
 	for again := maxLooks; ; again-- {
 		err := o.look(dir, byTime, timestamp)
-		if !logdir.ChangedConcurrently(err) || again == 0 {
+		if !ondisk.ChangedConcurrently(err) || again == 0 {
 			return err
 		}
 		o.app.Verbosef("retrying: %v", err)
@@ -109,8 +111,8 @@ func (o *lookupOptions) look(dir string, byTime bool, timestamp int64) error {
 	}
 	found := err == nil
 	if r := &p.result; found && r.record != nil {
-		r.aborted, r.open, err = logdir.OutcomeAt(o.app.Context(), log, r.record.Offset)
-		if logdir.ChangedConcurrently(err) {
+		r.aborted, r.open, err = logreader.OutcomeAt(o.app.Context(), log, r.record.Offset)
+		if ondisk.ChangedConcurrently(err) {
 			return err
 		}
 	}
@@ -159,7 +161,7 @@ func (o *lookupOptions) search(log *seglog.Log, byTime bool, timestamp int64) (*
 		}
 		steps = slices.Insert(steps, at, requests...)
 	}
-	if len(steps) == 0 || logdir.ChangedConcurrently(err) || errors.Is(err, seglog.ErrRemoteUnavailable) && !o.app.HasStore(dir) {
+	if len(steps) == 0 || ondisk.ChangedConcurrently(err) || errors.Is(err, seglog.ErrRemoteUnavailable) && !o.app.HasStore(dir) {
 		return nil, err
 	}
 	if !o.cache {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/operate/control"
 )
 
@@ -38,7 +39,7 @@ func (o *eraseOptions) haveSameKeys(a, b logdir.Target) bool {
 
 // eraseEach erases from the logs, or makes a dry run, and sets the outcome of each. It stops if `failed` returns an error
 // for a log.
-func (o *eraseOptions) eraseEach(ctx context.Context, s *logdir.Selection, logs []erased, dryRun bool, failed func(*erased) error) (err error) {
+func (o *eraseOptions) eraseEach(ctx context.Context, s *selection.Selection, logs []erased, dryRun bool, failed func(*erased) error) (err error) {
 	o.opened = map[*logdir.Dir]*seglog.Dir{}
 	defer func() {
 		for _, d := range o.opened {
@@ -60,7 +61,7 @@ func (o *eraseOptions) eraseEach(ctx context.Context, s *logdir.Selection, logs 
 }
 
 // eraseBatch goes through the server if one holds the logs. It adds what it has found to the counts of the keys.
-func (o *eraseOptions) eraseBatch(ctx context.Context, s *logdir.Selection, batch []*erased, dryRun bool) {
+func (o *eraseOptions) eraseBatch(ctx context.Context, s *selection.Selection, batch []*erased, dryRun bool) {
 	first := batch[0].Target
 	server, err := o.ServerOf(first)
 	if err == nil && server == nil && !dryRun {
@@ -123,7 +124,7 @@ func partitionsOf(batch []*erased) (partitions []seglog.PartitionInfo) {
 	return partitions
 }
 
-func (o *eraseOptions) eraseInDir(ctx context.Context, s *logdir.Selection, batch []*erased, choice seglog.EraseOptions, progress func(done, total int64)) (control.Erasure, error) {
+func (o *eraseOptions) eraseInDir(ctx context.Context, s *selection.Selection, batch []*erased, choice seglog.EraseOptions, progress func(done, total int64)) (control.Erasure, error) {
 	d, err := o.openDir(s, batch[0].Home, choice.DryRun)
 	if err != nil {
 		return control.Erasure{}, err

@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/schema"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/engine/erasure"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/tier"
@@ -41,7 +42,7 @@ type keyDecoder struct {
 func scopeOf(t logdir.Target) string { return cmp.Or(t.Topic, t.Path) }
 
 // decodeKeys fills o.decoded. It reads a whole log only if there is a registry.
-func (o *eraseOptions) decodeKeys(ctx context.Context, s *logdir.Selection) error {
+func (o *eraseOptions) decodeKeys(ctx context.Context, s *selection.Selection) error {
 	schemas, err := o.registry.Open(o.app)
 	if err != nil {
 		return err

@@ -17,6 +17,8 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/erasure"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -77,8 +79,8 @@ terminal it asks for confirmation. In a script, pass --yes.`,
 	flags.StringArrayVar(&opts.offsets, "offset", nil, "erase the record at offset N, or those from N to M: `N[-M]`; may be repeated")
 	flags.Var((*app.SizeFlag)(&opts.choice.BytesPerSecond), "max-rate", "limit on bytes read per second")
 	opts.registry.Add(flags, "")
-	logdir.AddTopicFlag(cmd, &opts.topics)
-	opts.AddConfirmFlags(cmd, logdir.YesAsks)
+	selection.AddTopicFlag(cmd, &opts.topics)
+	opts.AddConfirmFlags(cmd, safety.YesAsks)
 	cmd.MarkFlagsOneRequired("key", "key-hex", "keys-from", "offset")
 	for _, name := range []string{"key", "key-hex", "offset", "max-rate"} {
 		app.CompleteFlag(cmd, name)
@@ -91,7 +93,7 @@ type eraseOptions struct {
 	keys, hexKeys, offsets []string
 	keyFiles, topics       []string
 	registry               decoding.Flags
-	logdir.Guard
+	safety.Guard
 
 	given     []*givenKey
 	forms     []keyForm
@@ -118,7 +120,7 @@ func (o *eraseOptions) run(ctx context.Context, args []string) error {
 	if err := errors.Join(o.parseKeys(ctx), o.parseOffsets()); err != nil {
 		return err
 	}
-	s, err := logdir.SelectToRewrite(o.app, args, o.topics, "erase from")
+	s, err := selection.SelectToRewrite(o.app, args, o.topics, "erase from")
 	if err != nil {
 		return err
 	}
@@ -156,7 +158,7 @@ func (o *eraseOptions) run(ctx context.Context, args []string) error {
 }
 
 // leaveOutInternal drops the internal topics that only a glob has selected, unless it has selected no other.
-func (o *eraseOptions) leaveOutInternal(s *logdir.Selection) {
+func (o *eraseOptions) leaveOutInternal(s *selection.Selection) {
 	var left app.OrderedSet
 	rest := slices.DeleteFunc(slices.Clone(s.Logs), func(t logdir.Target) bool {
 		internal := erasure.IsInternal(t.Topic) && s.ByPattern(t, o.topics)
@@ -187,7 +189,7 @@ func (o *eraseOptions) parseOffsets() error {
 
 // checkOnePartition refuses offsets for several partitions, in which they mean unrelated records. A broker may hold
 // just one partition of a topic, so that one must then be named.
-func (o *eraseOptions) checkOnePartition(s *logdir.Selection) error {
+func (o *eraseOptions) checkOnePartition(s *selection.Selection) error {
 	if len(o.offsets) == 0 || len(s.Logs) == 0 {
 		return nil
 	}
@@ -239,7 +241,7 @@ func (o *eraseOptions) judge(t logdir.Target, err error) error {
 }
 
 // planAll makes a dry run in every log, and fails if one of them fails.
-func (o *eraseOptions) planAll(ctx context.Context, s *logdir.Selection) (plans []erased, err error) {
+func (o *eraseOptions) planAll(ctx context.Context, s *selection.Selection) (plans []erased, err error) {
 	for _, t := range s.Logs {
 		plans = append(plans, erased{Target: t})
 	}
@@ -330,7 +332,7 @@ func (o *eraseOptions) ask(ctx context.Context, plans []erased) error {
 }
 
 // eraseAll goes on after a failure in one log, and prints what was erased in any case.
-func (o *eraseOptions) eraseAll(ctx context.Context, s *logdir.Selection, logs []erased) error {
+func (o *eraseOptions) eraseAll(ctx context.Context, s *selection.Selection, logs []erased) error {
 	sourcesFirst(logs)
 	for i := range logs {
 		logs[i].done = false

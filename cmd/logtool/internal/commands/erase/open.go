@@ -7,6 +7,8 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -89,7 +91,7 @@ func (o *eraseOptions) shipping(dir string) (seglog.RemoteOptions, bool) {
 }
 
 // openDir opens a log directory. For writing, that replays the journal and keeps the checkpoints right.
-func (o *eraseOptions) openDir(s *logdir.Selection, home *logdir.Dir, readOnly bool) (*seglog.Dir, error) {
+func (o *eraseOptions) openDir(s *selection.Selection, home *logdir.Dir, readOnly bool) (*seglog.Dir, error) {
 	if o.opened[home] != nil {
 		return o.opened[home], nil
 	}
@@ -153,7 +155,7 @@ func (o *eraseOptions) release(e *erased, log *seglog.Log, readOnly bool) error 
 		e.torn = len(stats.Recovery.Cut) > 0
 		return errors.Join(err, log.Close())
 	case inDir(e.Target):
-		return errors.Join(o.app.ReportRecovery(e.Path, log), log.Close(), logdir.RemoveMarked(o.app, e.Path))
+		return errors.Join(o.app.ReportRecovery(e.Path, log), log.Close(), ondisk.RemoveMarked(o.app, e.Path))
 	}
 	return log.Close()
 }

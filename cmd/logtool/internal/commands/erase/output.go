@@ -10,6 +10,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 )
@@ -37,7 +38,7 @@ func (e erased) describe() (phrases []string) {
 }
 
 // printLogs prints the logs that have a match.
-func (o *eraseOptions) printLogs(s *logdir.Selection, logs []erased, dryRun bool) (err error) {
+func (o *eraseOptions) printLogs(s *selection.Selection, logs []erased, dryRun bool) (err error) {
 	out, verb := o.app.Out, "erased"
 	if dryRun {
 		verb = "would erase"
@@ -91,7 +92,7 @@ func (o *eraseOptions) emit(e erased, partition string, dryRun bool) error {
 func orEmpty[T any](list []T) []T { return append([]T{}, list...) }
 
 // printAll prints the logs, their total, and what may still have the bytes.
-func (o *eraseOptions) printAll(s *logdir.Selection, logs []erased, dryRun bool) error {
+func (o *eraseOptions) printAll(s *selection.Selection, logs []erased, dryRun bool) error {
 	err := o.printLogs(s, logs, dryRun)
 	var records, partitions int64
 	searched := map[string]bool{}
@@ -148,7 +149,7 @@ type remains struct {
 	replicasUnknown bool
 }
 
-func remainsOf(s *logdir.Selection, logs []erased) (r remains) {
+func remainsOf(s *selection.Selection, logs []erased) (r remains) {
 	for _, e := range logs {
 		r.Stores = append(r.Stores, e.Remains.Stores...)
 		r.RestoredCopy = r.RestoredCopy || e.Remains.RestoredCopy
@@ -178,7 +179,7 @@ func remainsOf(s *logdir.Selection, logs []erased) (r remains) {
 
 // strayDirs returns the stray and future directories of the topics that --topic selects. Their partitions may have no
 // other directory here, and are then not searched.
-func (o *eraseOptions) strayDirs(s *logdir.Selection) (paths []string) {
+func (o *eraseOptions) strayDirs(s *selection.Selection) (paths []string) {
 	for _, home := range s.Dirs {
 		for _, other := range home.Others {
 			d, _ := layout.ParseDir(other.Name)
@@ -193,10 +194,10 @@ func (o *eraseOptions) strayDirs(s *logdir.Selection) (paths []string) {
 }
 
 // unselected returns the other partitions of the selected topics, in the same log directories or on other brokers.
-func unselected(s *logdir.Selection) (names []string) {
+func unselected(s *selection.Selection) (names []string) {
 	for topic, logs := range s.ByTopic {
 		others := map[int32]bool{}
-		for _, home := range (&logdir.Selection{Logs: logs}).Homes() {
+		for _, home := range (&selection.Selection{Logs: logs}).Homes() {
 			for _, p := range home.PartitionsOf(topic) {
 				others[p.Partition] = true
 			}

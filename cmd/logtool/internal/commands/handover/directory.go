@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -66,7 +67,7 @@ func (h *handover) checkAccess() (err error) {
 	if err != nil {
 		return err
 	}
-	return logdir.CheckAccess(h.served.Access, config, h.withoutUsers)
+	return safety.CheckAccess(h.served.Access, config, h.withoutUsers)
 }
 
 // dirOptions returns options with which a Dir removes no record. They have the defaults of the last

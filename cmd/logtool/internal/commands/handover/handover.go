@@ -12,14 +12,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/javaprops"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/server"
 )
 
 type handover struct {
-	logdir.Guard
+	safety.Guard
 	app *app.App
 
 	listen, advertise, set  []string
@@ -77,7 +79,7 @@ Until Kafka has started on DIR, you can run the command again, also after a cras
 	flags.StringVar(&h.tls.Key, "tls-key", "", "the server's private key, a PEM `FILE`")
 	flags.StringVar(&h.tls.ClientCA, "tls-client-ca", "", "require client certificates signed by a CA in `FILE`")
 	flags.BoolVar(&h.withoutUsers, "without-users", false, "hand over a DIR without the --users or --tls-client-ca it has had")
-	h.AddConfirmFlags(cmd, logdir.YesAsks)
+	h.AddConfirmFlags(cmd, safety.YesAsks)
 	h.AddForceFlag(cmd)
 	return []*cobra.Command{cmd}
 }
@@ -114,7 +116,7 @@ func (h *handover) configure(cmd *cobra.Command) (err error) {
 		if err != nil {
 			return err
 		}
-		h.given, err = logdir.ParseServerProperties(text)
+		h.given, err = javaprops.Parse(text)
 		if err != nil {
 			return app.UsageErrorf("%s: %v", h.configFile, err)
 		}

@@ -12,6 +12,8 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
 	"github.com/seglog/seglog/consumer"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/operate/control"
@@ -102,7 +104,7 @@ func list(ctx context.Context, a *app.App, path string) error {
 
 func newRetryCommand(a *app.App) *cobra.Command {
 	var q consumer.Queue
-	var guard logdir.Guard
+	var guard safety.Guard
 	cmd := &cobra.Command{
 		Use:   "retry DIR --topic TOPIC --group GROUP",
 		Short: "send the dead letters of a queue back to it",
@@ -113,7 +115,7 @@ Each dead letter is sent back once, also if the command is interrupted. It stays
 TOPIC.GROUP.dead, and the group of that name commits it. To leave dead letters out, set that
 group's offset first.
 
-` + logdir.HeldHelp,
+` + preflight.HeldHelp,
 		Example:           "  logtool jobs retry data --topic mails --group sender",
 		Args:              app.OneArg("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
@@ -137,7 +139,7 @@ group's offset first.
 	return cmd
 }
 
-func retry(ctx context.Context, a *app.App, path string, q consumer.Queue, guard *logdir.Guard) (sent int64, err error) {
+func retry(ctx context.Context, a *app.App, path string, q consumer.Queue, guard *safety.Guard) (sent int64, err error) {
 	home, err := directoryAt(a, path)
 	if err != nil {
 		return 0, err

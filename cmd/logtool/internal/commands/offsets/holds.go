@@ -9,6 +9,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/engine/topicconfig"
@@ -91,7 +92,7 @@ func (h Holds) Of(t logdir.Target, log *seglog.Log, segments []seglog.SegmentInf
 	at := log.Offsets()
 	for _, group := range t.RetentionGroups() {
 		offset := retention.HeldFrom(h.offsets[heldBy{t.Path, group}], at.Start, at.End)
-		held := logdir.RetentionFacts(h.app, log, segments).BytesFrom(offset)
+		held := ondisk.RetentionFacts(h.app, log, segments).BytesFrom(offset)
 		all = append(all, seglog.GroupHold{Group: group, Topic: t.Topic, Partition: t.Partition, Offset: offset, Bytes: held})
 	}
 	return all

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 )
 
 // This file lists the names of groups, for suggestions and for completion.
@@ -30,7 +30,7 @@ func (d *Dir) withNearestGroup(ctx context.Context, err error, group string) err
 // LocalGroups returns the groups of the log directories that the first argument names. It changes nothing, and
 // returns nothing for a URL or after an error.
 func LocalGroups(a *app.App, args []string) []string {
-	paths := logdir.LocalPaths(a, args[:min(1, len(args))])
+	paths := selection.LocalPaths(a, args[:min(1, len(args))])
 	if len(paths) == 0 {
 		return nil
 	}

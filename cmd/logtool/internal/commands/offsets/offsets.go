@@ -15,6 +15,11 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/logreader"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -61,7 +66,7 @@ there while it has no members. A broker does not tell the time of a commit.`,
 	} {
 		sub := command(a)
 		if cmd.AddCommand(sub); sub.Name() != "dump" {
-			logdir.ReachesBrokers(sub, "partitions")
+			preflight.ReachesBrokers(sub, "partitions")
 		}
 	}
 	return cmd
@@ -78,7 +83,7 @@ type offsetsFlags struct {
 	app        *app.App
 	partitions int64
 	share      bool // --share
-	logdir.Guard
+	safety.Guard
 }
 
 func (f *offsetsFlags) add(cmd *cobra.Command) {
@@ -96,8 +101,8 @@ type Dir struct {
 
 	app  *app.App
 	path string
-	logs *logdir.ReadOnlyLogs // set when open for reading
-	dir  *seglog.Dir          // set when open for writing
+	logs *readOnlyLogs // set when open for reading
+	dir  *seglog.Dir   // set when open for writing
 	offsetsPlace
 
 	shares       *share.Coordinator          // opened for the first change of a share group
@@ -142,7 +147,7 @@ func (p *offsetsPlace) mayLackSome() bool {
 // directory has gaps in the partition numbers, it assumes Kafka's default; the store later checks that
 // the groups agree.
 func (f *offsetsFlags) place(path string) (p offsetsPlace, err error) {
-	s, err := logdir.List(f.app, path)
+	s, err := selection.List(f.app, path)
 	if err != nil {
 		return p, err
 	}
@@ -226,9 +231,9 @@ func (f *offsetsFlags) look(ctx context.Context, path string) (*Dir, error) {
 }
 
 func (f *offsetsFlags) openToLook(path string, p offsetsPlace) (d *Dir, err error) {
-	d = &Dir{app: f.app, path: path, offsetsPlace: p, logs: logdir.NewReadOnlyLogs(f.app, p.targets)}
+	d = &Dir{app: f.app, path: path, offsetsPlace: p, logs: newReadOnlyLogs(f.app, p.targets)}
 	d.store, err = offsetslog.OpenReadOnly(d.logs, p.count, offsetslog.Options{
-		Partitions: p.count, Elsewhere: p.mayLackSome(), MembersGone: !logdir.HeldByWriter(f.app.FS, p.dirs[0].Path),
+		Partitions: p.count, Elsewhere: p.mayLackSome(), MembersGone: !ondisk.HeldByWriter(f.app.FS, p.dirs[0].Path),
 	})
 	d.coordinator = d.store
 	return d, err
@@ -398,12 +403,12 @@ func (d *Dir) log(tp offsetslog.TopicPartition) (*seglog.Log, error) {
 }
 
 // reader is like log, and also returns the partitions of a broker.
-func (d *Dir) reader(tp offsetslog.TopicPartition) (logdir.Reader, error) {
+func (d *Dir) reader(tp offsetslog.TopicPartition) (logreader.Reader, error) {
 	if d.cluster == nil {
 		return d.log(tp)
 	}
 	p, err := d.onBroker(tp)
-	return logdir.BrokerReader(d.app, p), err
+	return logreader.BrokerReader(d.app, p), err
 }
 
 // empty removes the members of a group before it is changed. This process holds the lock, so the broker

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -26,7 +26,7 @@ type coordinator interface {
 // connect opens the offsets of the broker at a kafka:// URL. The partitions of topics are listed, so that
 // a reset can name a whole topic.
 func (f *offsetsFlags) connect(ctx context.Context, url string, topics []string) (*Dir, error) {
-	c, err := logdir.ConnectWhole(f.app, url)
+	c, err := brokerclient.ConnectWhole(f.app, url)
 	if err != nil {
 		return nil, err
 	}

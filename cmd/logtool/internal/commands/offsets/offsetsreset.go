@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/offsetslog"
@@ -26,7 +27,7 @@ type resetFlags struct {
 }
 
 func (f *resetFlags) add(cmd *cobra.Command) {
-	f.addChangeFlags(cmd, logdir.YesActs)
+	f.addChangeFlags(cmd, safety.YesActs)
 	f.addShareFlag(cmd)
 	cmd.Flags().BoolVar(&f.clamp, "clamp", false, "replace an out-of-range offset with the nearest valid one, as Kafka's tool does")
 	cmd.Flags().BoolVar(&f.execute, "execute", false, "the same as --yes")

@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/offsetslog"
@@ -53,7 +54,7 @@ For a share group it sets the start offset. A new group is one only with --share
 			return d.Close(opts.set(cmd.Context(), d, args[1], tp))
 		},
 	}
-	opts.addChangeFlags(cmd, logdir.YesAnyway)
+	opts.addChangeFlags(cmd, safety.YesAnyway)
 	opts.addShareFlag(cmd)
 	cmd.Flags().Var(app.NewPastOffsetFlag(&opts.offset, a.Now), "offset", "the next offset to read: start, end, N, -N from the end, or @TIME")
 	cmd.Flags().StringVar(&opts.metadata, "metadata", "", "metadata string to store with the offset")
@@ -163,7 +164,7 @@ On a terminal it asks for confirmation. In a script, pass --yes.`,
 			return opts.run(cmd.Context(), args)
 		},
 	}
-	opts.addChangeFlags(cmd, logdir.YesAsks)
+	opts.addChangeFlags(cmd, safety.YesAsks)
 	return cmd
 }
 

@@ -13,7 +13,8 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/internal/cluster/dirtopics"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/checkpoint"
@@ -141,7 +142,7 @@ func (d *Dir) Progress(ctx context.Context, group string) ([]share.Progress, err
 // liveProgress is Progress, with the records in flight. Only the process that holds a directory knows them.
 func (d *Dir) liveProgress(ctx context.Context, group string) ([]share.Progress, error) {
 	all, err := d.Progress(ctx, group)
-	if err != nil || d.logs == nil || !logdir.HeldByWriter(d.app.FS, d.dirs[0].Path) {
+	if err != nil || d.logs == nil || !ondisk.HeldByWriter(d.app.FS, d.dirs[0].Path) {
 		return all, err
 	}
 	inFlight := map[offsetslog.TopicPartition]int64{}
@@ -163,7 +164,7 @@ func (d *Dir) askServer(ctx context.Context, group string) ([]share.Progress, er
 	if server == nil {
 		return nil, err
 	}
-	c, err := logdir.ConnectWhole(d.app, logdir.Through(d.app, "server.invalid", server.DialKafka))
+	c, err := brokerclient.ConnectWhole(d.app, brokerclient.Through(d.app, "server.invalid", server.DialKafka))
 	if err != nil {
 		return nil, err
 	}

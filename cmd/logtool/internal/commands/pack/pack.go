@@ -12,6 +12,8 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/operate/control"
 	"github.com/seglog/seglog/record"
 )
@@ -45,8 +47,8 @@ command is safe to interrupt.`,
 	flags.BoolVar(&opts.active, "active", false, "roll the active segment and pack it too")
 	flags.Var((*app.SizeFlag)(&opts.batchBytes), "batch-bytes", "size of a new batch before compression (default 16KiB)")
 	flags.Var((*app.SizeFlag)(&opts.rate), "max-rate", "limit on bytes read plus written per second")
-	logdir.AddTopicFlag(cmd, &opts.topics)
-	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
+	selection.AddTopicFlag(cmd, &opts.topics)
+	opts.AddConfirmFlags(cmd, safety.YesAnyway)
 	opts.AddForceFlag(cmd)
 	opts.AddReplicasFlag(cmd)
 	app.CompleteFlag(cmd, "batch-bytes")
@@ -60,11 +62,11 @@ type packOptions struct {
 	active           bool
 	batchBytes, rate int64
 	topics           []string
-	logdir.Guard
+	safety.Guard
 }
 
 func (o *packOptions) run(ctx context.Context, args []string) error {
-	s, err := logdir.SelectToRewrite(o.app, args, o.topics, "pack")
+	s, err := selection.SelectToRewrite(o.app, args, o.topics, "pack")
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/operate/control"
 	"github.com/seglog/seglog/internal/operate/monitor"
@@ -27,7 +28,7 @@ const healthTimeout = 5 * time.Second
 func Commands(a *app.App) []*cobra.Command { return []*cobra.Command{newHealthCommand(a)} }
 
 func newHealthCommand(a *app.App) *cobra.Command {
-	return logdir.ReachesBrokers(&cobra.Command{
+	return preflight.ReachesBrokers(&cobra.Command{
 		Use:   "health DIR|URL",
 		Short: "ask a running server whether it is healthy",
 		Long: `Ask a running server whether it is healthy. Print "ok", or each reason why it is not.
@@ -120,7 +121,7 @@ func askHolder(ctx context.Context, a *app.App, dir string, warnings *[]string) 
 }
 
 func askBroker(ctx context.Context, a *app.App, target string) (reasons []string, err error) {
-	c, err := logdir.ConnectWhole(a, target)
+	c, err := brokerclient.ConnectWhole(a, target)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/internal/files/layout"
 )
@@ -15,7 +15,7 @@ import (
 // the log to which a file belongs. It returns nil, the operating system's, if the user has named no store.
 // The caller calls release, also after an error.
 func withOffloaded(a *app.App, path string) (_ seglog.FS, release func(), err error) {
-	if logdir.IsLogFile(path) && filepath.Base(path) != layout.TiersName {
+	if ondisk.IsLogFile(path) && filepath.Base(path) != layout.TiersName {
 		release, err = a.FlattenFor(path)
 		return a.FS, release, err
 	}
@@ -29,11 +29,11 @@ func withOffloaded(a *app.App, path string) (_ seglog.FS, release func(), err er
 
 // isRemote reports whether a problem is in a remote segment, which no command repairs.
 func isRemote(a *app.App, path string, p seglog.Problem) bool {
-	if logdir.IsLogFile(path) {
+	if ondisk.IsLogFile(path) {
 		path = filepath.Dir(path)
 	}
 	f, _ := layout.ParseFile(p.File)
-	return stores.IsURL(path) || f.Kind.Segment() && a.IsTiered(path) && f.Base < logdir.FirstLocal(a, path)
+	return stores.IsURL(path) || f.Kind.Segment() && a.IsTiered(path) && f.Base < ondisk.FirstLocal(a, path)
 }
 
 // mount returns the path under which the segments at a URL are checked. It returns "" for the URL of a

@@ -15,7 +15,8 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -51,7 +52,7 @@ Otherwise the broker does not start.`,
 	}
 	cmd.Flags().StringVar(&opts.output, "output-dir", "", "the new `DIR`, which must be empty or not exist")
 	cmd.Flags().BoolVar(&opts.skip, "skip-bad-batches", false, "continue after a bad batch, leaving a gap in the offsets")
-	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
+	opts.AddConfirmFlags(cmd, safety.YesAnyway)
 	opts.span.AddFlags(cmd, a.Now)
 	_ = cmd.MarkFlagRequired("output-dir") // fails only for an unknown flag
 	_ = cmd.MarkFlagDirname("output-dir")
@@ -63,11 +64,11 @@ type recoverOptions struct {
 	output string
 	skip   bool
 	span   app.Range
-	logdir.Guard
+	safety.Guard
 }
 
 func (o *recoverOptions) run(ctx context.Context, dir string) error {
-	dir, err := logdir.OnePath(o.app, dir)
+	dir, err := selection.OnePath(o.app, dir)
 	if err != nil {
 		return err
 	}

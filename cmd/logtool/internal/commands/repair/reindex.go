@@ -13,6 +13,8 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 )
 
@@ -42,8 +44,8 @@ Opening a log for writing automatically rebuilds indexes that are missing or inc
 	cmd.Flags().Int64Var(&opts.only, "only", 0, "only the segment with this `BASE` offset")
 	cmd.Flags().Var(&opts.interval, "index-interval", "bytes of log between index entries (default: the topic's index.interval.bytes, or 4KiB)")
 	app.CompleteFlag(cmd, "index-interval")
-	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
-	logdir.AddTopicFlag(cmd, &opts.topics)
+	opts.AddConfirmFlags(cmd, safety.YesAnyway)
+	selection.AddTopicFlag(cmd, &opts.topics)
 	return cmd
 }
 
@@ -52,7 +54,7 @@ type reindexOptions struct {
 	only     int64
 	interval app.SizeFlag // 0 unless given
 	topics   []string
-	logdir.Guard
+	safety.Guard
 
 	partition string // label of the current log, if there are several
 }
@@ -61,7 +63,7 @@ func (o *reindexOptions) run(ctx context.Context, args []string, one bool) error
 	if o.interval > math.MaxInt32 {
 		return app.UsageErrorf("--index-interval %d: want a size below 2GiB", o.interval)
 	}
-	s, err := logdir.SelectWhole(o.app, args, o.topics)
+	s, err := selection.SelectWhole(o.app, args, o.topics)
 	if err == nil {
 		err = o.Allow(s.Logs, o.CheckRecovery)
 	}

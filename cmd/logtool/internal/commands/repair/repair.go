@@ -16,6 +16,9 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/repairadvice"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -59,9 +62,9 @@ partition offline meanwhile, also without --yes. All other partitions stay avail
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
 	cmd.Flags().BoolVar(&opts.apply, "apply", false, "the same as --yes")
-	opts.AddConfirmFlags(cmd, logdir.YesActs)
+	opts.AddConfirmFlags(cmd, safety.YesActs)
 	opts.AddForceFlag(cmd)
-	logdir.AddTopicFlag(cmd, &opts.topics)
+	selection.AddTopicFlag(cmd, &opts.topics)
 	return cmd
 }
 
@@ -69,7 +72,7 @@ type repairOptions struct {
 	app    *app.App
 	apply  bool
 	topics []string
-	logdir.Guard
+	safety.Guard
 
 	losses    losses
 	partition string          // label of the current log, if there are several
@@ -82,7 +85,7 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 	if err := o.takeBack(args); err != nil {
 		return err
 	}
-	s, err := logdir.SelectToRepair(o.app, args, o.topics)
+	s, err := selection.SelectToRepair(o.app, args, o.topics)
 	if err == nil {
 		if len(o.topics) == 0 && !slices.ContainsFunc(s.Dirs, (*logdir.Dir).IsServed) {
 			s.Logs = s.WithMetadata()
@@ -161,16 +164,16 @@ func (o *repairOptions) command(args string) string {
 }
 
 // commandForAll is command for a selection of several logs.
-func (o *repairOptions) commandForAll(s *logdir.Selection) string {
+func (o *repairOptions) commandForAll(s *selection.Selection) string {
 	topics := ""
 	for _, topic := range o.topics {
 		topics += " --topic " + typed.ShellWord(topic)
 	}
 	homes := s.Homes()
 	if len(homes) == 1 {
-		return logdir.WithStore(o.app, homes[0].Path, o.command(s.String()+topics))
+		return repairadvice.WithStore(o.app, homes[0].Path, o.command(s.String()+topics))
 	}
-	if !slices.ContainsFunc(homes, func(d *logdir.Dir) bool { return logdir.OmittedStore(o.app, d.Path) != "" }) {
+	if !slices.ContainsFunc(homes, func(d *logdir.Dir) bool { return repairadvice.OmittedStore(o.app, d.Path) != "" }) {
 		return o.command(s.String() + topics)
 	}
 	// Each log directory has its own store, and a command takes only one.
@@ -185,7 +188,7 @@ func (o *repairOptions) commandForAll(s *logdir.Selection) string {
 		}
 	}
 	for _, path := range paths {
-		commands = append(commands, logdir.WithStore(o.app, path, o.command(typed.ShellWord(path))))
+		commands = append(commands, repairadvice.WithStore(o.app, path, o.command(typed.ShellWord(path))))
 	}
 	return strings.Join(commands, " && ")
 }
@@ -242,7 +245,7 @@ func beginsAgain(r seglog.RepairReport) bool {
 func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 	dir := typed.ShellWord(t.Path)
 	if others := t.OtherReplicas(); len(others) > 0 && losesRecords(r) {
-		o.app.Warnf("%s may still have the lost records of %s: if so, move this replica out of the log directory and let the broker fetch it again", logdir.NodesText(others), t.Name())
+		o.app.Warnf("%s may still have the lost records of %s: if so, move this replica out of the log directory and let the broker fetch it again", safety.NodesText(others), t.Name())
 	}
 	if o.app.Remote != nil && losesRecords(r) && len(r.InStore) == 0 {
 		o.app.Warnf("%s: the store lacks the lost records, or has them from before a repair, compaction, erasure or truncation; "+
@@ -271,9 +274,9 @@ func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 			"put it back, or give up its records with "+o.command(dir))
 	}
 	if r.Needed() && !o.apply {
-		repair := logdir.WithStore(o.app, t.Path, o.command(dir))
+		repair := repairadvice.WithStore(o.app, t.Path, o.command(dir))
 		if losesRecords(r) {
-			suggestFetch(o.app, logdir.FetchFirst(o.app, repair))
+			suggestFetch(o.app, repairadvice.FetchFirst(o.app, repair))
 		}
 		return app.Hint(app.Damagef("nothing was changed"), "logtool recover "+dir+" --output-dir NEW, or "+repair)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -46,7 +47,7 @@ the only copy of its newest records.`,
 
 type replayOptions struct {
 	app *app.App
-	logdir.Guard
+	safety.Guard
 
 	hadTruncation bool
 }

@@ -6,7 +6,8 @@ import (
 	"path/filepath"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/repairadvice"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -15,7 +16,7 @@ import (
 
 // repairRewinds replaces the damaged seglog.rewound of each named log directory. It must precede the repair of the
 // partitions, which records their losses in that file.
-func (o *repairOptions) repairRewinds(s *logdir.Selection) error {
+func (o *repairOptions) repairRewinds(s *selection.Selection) error {
 	var unrepaired error
 	for _, d := range s.Dirs {
 		ledger := rewound.Ledger{FS: o.app.FS, Dir: d.Path, Exclusive: true}
@@ -27,7 +28,7 @@ func (o *repairOptions) repairRewinds(s *logdir.Selection) error {
 		path := filepath.Join(d.Path, layout.RewoundName)
 		saved := path + ".cut"
 		if !o.apply {
-			repair := logdir.WithStore(o.app, d.Path, "logtool repair "+typed.ShellWord(d.Path)+" --yes")
+			repair := repairadvice.WithStore(o.app, d.Path, "logtool repair "+typed.ShellWord(d.Path)+" --yes")
 			unrepaired = app.Hint(app.Damagef("%s is damaged", path), repair)
 		} else if err := o.replaceRewinds(ledger, saved); err != nil {
 			return fmt.Errorf("replace %s: %w", path, err)

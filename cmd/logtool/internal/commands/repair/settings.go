@@ -7,6 +7,8 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/repairadvice"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
@@ -15,7 +17,7 @@ import (
 )
 
 // repairSettings fetches the settings files that the named log directories have lost, or accepts their loss.
-func (o *repairOptions) repairSettings(ctx context.Context, s *logdir.Selection) error {
+func (o *repairOptions) repairSettings(ctx context.Context, s *selection.Selection) error {
 	if len(o.topics) > 0 {
 		return nil
 	}
@@ -27,7 +29,7 @@ func (o *repairOptions) repairSettings(ctx context.Context, s *logdir.Selection)
 		}
 		for _, f := range lost {
 			path := filepath.Join(d.Path, f.Name)
-			repair := logdir.WithStore(o.app, d.Path, "logtool repair "+typed.ShellWord(d.Path)+" --yes")
+			repair := repairadvice.WithStore(o.app, d.Path, "logtool repair "+typed.ShellWord(d.Path)+" --yes")
 			fetched := false
 			if o.apply {
 				fetched, err = o.replaceSettings(ctx, d, f)
@@ -37,7 +39,7 @@ func (o *repairOptions) repairSettings(ctx context.Context, s *logdir.Selection)
 			if err != nil {
 				return fmt.Errorf("replace %s: %w", path, err)
 			}
-			if o.apply && logdir.OmittedStore(o.app, d.Path) != "" {
+			if o.apply && repairadvice.OmittedStore(o.app, d.Path) != "" {
 				o.app.Warnf("the store was not asked for its copy of %s; to fetch that, run before the next start: rm -f %s; %s",
 					f.Name, typed.ShellWord(path), repair)
 			}

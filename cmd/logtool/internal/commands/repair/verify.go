@@ -18,6 +18,12 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/backup"
 	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/lonesegment"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
+	"github.com/seglog/seglog/cmd/logtool/internal/repairadvice"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -63,7 +69,7 @@ checked only with --remote.`,
 	cmd.Flags().BoolVar(&opts.quick, "quick", false, "check only headers and indexes, not checksums or records")
 	cmd.Flags().IntVarP(&opts.jobs, "jobs", "j", 0, "number of segments to check in parallel (default: number of CPUs)")
 	cmd.Flags().BoolVar(&opts.failFast, "fail-fast", false, "stop at the first damage")
-	logdir.AddTopicFlag(cmd, &opts.topics)
+	selection.AddTopicFlag(cmd, &opts.topics)
 	backup.AddTimeoutFlag(cmd, &opts.timeout)
 	return cmd
 }
@@ -90,7 +96,7 @@ type verifyOptions struct {
 
 // dispatch checks a store if the argument is a URL, and otherwise files.
 func (o *verifyOptions) dispatch(cmd *cobra.Command, args []string) error {
-	if slices.ContainsFunc(args, func(arg string) bool { return logdir.IsURL(o.app, arg) }) {
+	if slices.ContainsFunc(args, func(arg string) bool { return preflight.IsURL(o.app, arg) }) {
 		if len(args) > 1 {
 			return app.UsageErrorf("a URL must be the only argument")
 		}
@@ -112,7 +118,7 @@ func (o *verifyOptions) dispatch(cmd *cobra.Command, args []string) error {
 		return app.UsageErrorf("--timeout applies only to a URL or to --remote")
 	}
 	for _, path := range args {
-		if err := cmp.Or(logdir.RefuseBackup(o.app, path), logdir.CheckReadable(o.app, path)); err != nil {
+		if err := cmp.Or(safety.RefuseBackup(o.app, path), safety.CheckReadable(o.app, path)); err != nil {
 			return err
 		}
 	}
@@ -123,10 +129,10 @@ func (o *verifyOptions) run(ctx context.Context, args []string) error {
 	if o.jobs < 0 {
 		return app.UsageErrorf("--jobs %d: want 0 or more", o.jobs)
 	}
-	if err := logdir.ShowAsLogs(o.app, slices.DeleteFunc(slices.Clone(args), logdir.IsLogFile), false); err != nil {
+	if err := lonesegment.ShowAsLogs(o.app, slices.DeleteFunc(slices.Clone(args), ondisk.IsLogFile), false); err != nil {
 		return err
 	}
-	s, err := logdir.Select(o.app, args, o.topics)
+	s, err := selection.Select(o.app, args, o.topics)
 	if err != nil {
 		return err
 	}
@@ -394,11 +400,11 @@ func (o *verifyOptions) advise(path string, r seglog.VerifyReport) string {
 		return health.RestoreTiered
 	case filepath.Base(path) == file:
 		return "logtool dump " + typed.ShellWord(path)
-	case inLog && logdir.OmittedStore(o.app, path) != "":
-		return logdir.WithStore(o.app, path, "logtool repair "+typed.ShellWord(path)+" --yes")
+	case inLog && repairadvice.OmittedStore(o.app, path) != "":
+		return repairadvice.WithStore(o.app, path, "logtool repair "+typed.ShellWord(path)+" --yes")
 	case inLog:
 		return fmt.Sprintf("logtool recover %s --output-dir %s", typed.ShellWord(path), typed.ShellWord(o.outputFor(path)))
-	case inIndex && r.Segments > 0 && !logdir.IsLogFile(path):
+	case inIndex && r.Segments > 0 && !ondisk.IsLogFile(path):
 		return "logtool reindex " + typed.ShellWord(path)
 	}
 	return ""

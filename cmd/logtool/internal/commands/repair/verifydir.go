@@ -14,6 +14,9 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/repairadvice"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -73,18 +76,18 @@ func (r *DirReport) Damaged() bool { return r.Problems > 0 || len(r.stops.List) 
 
 // VerifyAll runs the checks of logtool verify on a selection, which was filtered by topics if
 // there are any, and passes each finding to found.
-func VerifyAll(ctx context.Context, s *logdir.Selection, topics []string, found func(health.Finding) error) (*DirReport, error) {
+func VerifyAll(ctx context.Context, s *selection.Selection, topics []string, found func(health.Finding) error) (*DirReport, error) {
 	return (&verifyOptions{app: s.App, topics: topics}).checkAll(ctx, s, found)
 }
 
 // checkAll checks the named log directories and all selected logs. If one log cannot be checked, it
 // continues with the others.
-func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found func(health.Finding) error) (*DirReport, error) {
+func (o *verifyOptions) checkAll(ctx context.Context, s *selection.Selection, found func(health.Finding) error) (*DirReport, error) {
 	r := new(DirReport)
 	take := func(f health.Finding) error {
-		f.Fix = logdir.WithStore(o.app, filepath.Join(f.Dir, f.Partition), f.Fix)
+		f.Fix = repairadvice.WithStore(o.app, filepath.Join(f.Dir, f.Partition), f.Fix)
 		if f.Lost {
-			f.Fetch = logdir.FetchFirst(o.app, f.Fix)
+			f.Fetch = repairadvice.FetchFirst(o.app, f.Fix)
 		}
 		r.take(f)
 		return found(f)
@@ -160,13 +163,13 @@ func (o *verifyOptions) wasDeleted(t logdir.Target) bool {
 	return !app.IsDamage(logdir.ExplainAbsent(o.app, t.Path, err))
 }
 
-func (o *verifyOptions) checkDirs(s *logdir.Selection, r *DirReport, take func(health.Finding) error) error {
+func (o *verifyOptions) checkDirs(s *selection.Selection, r *DirReport, take func(health.Finding) error) error {
 	var dirs []health.Directory
 	for _, d := range s.Dirs {
 		if stores.IsURL(d.Path) {
 			continue
 		}
-		dir := health.Directory{Path: d.Path, Broker: d.BelongsToBroker() || o.app.Broker.Properties != nil, Running: logdir.HeldByWriter(o.app.FS, d.Path)}
+		dir := health.Directory{Path: d.Path, Broker: d.BelongsToBroker() || o.app.Broker.Properties != nil, Running: ondisk.HeldByWriter(o.app.FS, d.Path)}
 		dir.Missing, dir.Offline = d.Missing(), d.Offline()
 		dir.Cluster, dir.ClusterErr = d.Cluster()
 		if !dir.Running {
@@ -191,7 +194,7 @@ func (o *verifyOptions) checkDirs(s *logdir.Selection, r *DirReport, take func(h
 	return err
 }
 
-func (o *verifyOptions) all(ctx context.Context, s *logdir.Selection) error {
+func (o *verifyOptions) all(ctx context.Context, s *selection.Selection) error {
 	withDir := len(s.Homes()) > 1
 	o.checked = func(t logdir.Target, one seglog.VerifyReport) {
 		if withDir {
@@ -308,7 +311,7 @@ func (o *verifyOptions) print(r *DirReport) error {
 	return o.printOK(r.Warnings)
 }
 
-// suggestFetch prints the result of logdir.FetchFirst. It is no "try:" line, because it cannot be run as it is.
+// suggestFetch prints the result of repairadvice.FetchFirst. It is no "try:" line, because it cannot be run as it is.
 func suggestFetch(a *app.App, fetch string) {
 	if fetch != "" && !a.Quiet {
 		fmt.Fprintf(a.StderrAfterOut(), "first, if there is a backup: %s  # without --remote, the damaged or missing records are given up\n", fetch)

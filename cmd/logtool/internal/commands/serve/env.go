@@ -10,7 +10,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/javaprops"
 	"github.com/seglog/seglog/internal/engine/properties"
 )
 
@@ -105,7 +105,7 @@ func (v *variables) add(name, key, value string) error {
 	case strings.HasSuffix(key, ".location") && strings.Contains(value, "-----BEGIN"):
 		return app.UsageErrorf("%s has the content of a PEM file, want its path", name)
 	case strings.HasSuffix(key, jaasKey): // other values keep their backslashes, for the paths of Windows
-		parsed, err := logdir.ParseServerProperties([]byte("value=" + strings.NewReplacer("\r", " ", "\n", " ").Replace(value)))
+		parsed, err := javaprops.Parse([]byte("value=" + strings.NewReplacer("\r", " ", "\n", " ").Replace(value)))
 		if err != nil {
 			return app.UsageErrorf("%s has an invalid escape after a backslash", name)
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
 	"github.com/seglog/seglog/forward"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/cluster/mirror"
@@ -59,7 +59,7 @@ func (s *serve) checkForwarding(cmd *cobra.Command) (err error) {
 	if err != nil || f.url == "" {
 		return err
 	}
-	f.Security, err = logdir.Security(s.app)
+	f.Security, err = brokerclient.Security(s.app)
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/files/serverfile"
 	"github.com/seglog/seglog/internal/store/backup"
@@ -33,10 +33,10 @@ func (s *serve) checkOmitted(config server.Config) error {
 	case s.without.remote && s.remote.store != nil:
 		return app.UsageErrorf("--without-remote cannot be combined with --remote")
 	case config.Path == "":
-		return logdir.CheckAccess("", config, s.without.users)
+		return safety.CheckAccess("", config, s.without.users)
 	}
 	state, _ := serverfile.Read(vfs.OS, config.Path) // the start reports the error
-	if err := logdir.CheckAccess(state.Access, config, s.without.users); err != nil || s.remote.store != nil || s.without.remote {
+	if err := safety.CheckAccess(state.Access, config, s.without.users); err != nil || s.remote.store != nil || s.without.remote {
 		return err
 	}
 	if url := backup.ShipsTo(vfs.OS, config.Path); url != "" {
@@ -67,7 +67,7 @@ func (s *serve) checkOtherStore(ctx context.Context, config server.Config) error
 // checkStoredAccess is for a directory that is about to be filled from the store. The later check of the directory
 // itself would come when the store's writer is already displaced, or when a standby is needed.
 func (s *serve) checkStoredAccess(ctx context.Context, config server.Config) error {
-	if !s.remote.restore && !s.standby.on || s.without.users || logdir.AccessOf(config) == serverfile.Users {
+	if !s.remote.restore && !s.standby.on || s.without.users || safety.AccessOf(config) == serverfile.Users {
 		return nil
 	}
 	if _, err := serverfile.Read(vfs.OS, config.Path); !errors.Is(err, fs.ErrNotExist) {
@@ -77,20 +77,20 @@ func (s *serve) checkStoredAccess(ctx context.Context, config server.Config) err
 	if err != nil {
 		return nil // the restore reports it
 	}
-	return logdir.CheckAccess(point.ServerState(ctx).Access, config, s.without.users)
+	return safety.CheckAccess(point.ServerState(ctx).Access, config, s.without.users)
 }
 
 // recordStart notes what later starts must not omit. The directory must be open, and its server not yet started.
 func (s *serve) recordStart(config server.Config) (err error) {
 	state, _ := serverfile.Read(vfs.OS, config.Path) // the open may have fetched it; the start reports the error
-	if err := logdir.CheckAccess(state.Access, config, s.without.users); err != nil {
+	if err := safety.CheckAccess(state.Access, config, s.without.users); err != nil {
 		return err
 	}
 	if s.without.remote {
 		err = backup.EndShipping(vfs.OS, config.Path)
 	}
 	if err == nil && (!s.test.on || s.without.users) { // tests may share a directory, and differ in their security
-		err = serverfile.SetAccess(vfs.OS, config.Path, logdir.AccessOf(config))
+		err = serverfile.SetAccess(vfs.OS, config.Path, safety.AccessOf(config))
 	}
 	if vfs.IsNoSpace(err) { // a server must start on a full disk, and the next start tries again
 		return nil

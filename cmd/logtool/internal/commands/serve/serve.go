@@ -18,7 +18,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/console"
 	"github.com/seglog/seglog/cmd/logtool/internal/front"
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
 	"github.com/seglog/seglog/cmd/logtool/internal/servelog"
 	"github.com/seglog/seglog/forward"
 	"github.com/seglog/seglog/internal/broker/tuning"
@@ -36,7 +36,7 @@ const (
 )
 
 type serve struct {
-	logdir.Guard
+	safety.Guard
 
 	policyGiven            bool // log.cleanup.policy is set
 	app                    *app.App

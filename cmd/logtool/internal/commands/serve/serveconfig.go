@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/javaprops"
 	"github.com/seglog/seglog/cmd/logtool/internal/listeners"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/servelog"
@@ -100,7 +101,7 @@ func (s *serve) properties() (map[string]string, error) {
 			return nil, err
 		}
 		s.configText = text
-		if props, err = logdir.ParseServerProperties(text); err != nil {
+		if props, err = javaprops.Parse(text); err != nil {
 			return nil, app.UsageErrorf("%s: %v", s.config, err)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/access"
 )
@@ -94,7 +94,7 @@ func (t *settings) checkFile(path string) (err error) {
 		trial := t.trial()
 		var config server.Config
 		if config, err = trial.configure(t.args); err == nil {
-			err = logdir.CheckAccess(logdir.AccessOf(t.current), config, t.without.users)
+			err = safety.CheckAccess(safety.AccessOf(t.current), config, t.without.users)
 		}
 		if text := trial.configText; err == nil && len(text) > 0 && len(bytes.Trim(text, "\x00")) == 0 {
 			err = fmt.Errorf("%s has only zeros", path)

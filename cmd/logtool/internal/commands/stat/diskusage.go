@@ -12,6 +12,8 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -62,7 +64,7 @@ type diskUse struct {
 	until int64
 }
 
-func measureDiskUse(ctx context.Context, s *logdir.Selection) (*diskUse, error) {
+func measureDiskUse(ctx context.Context, s *selection.Selection) (*diskUse, error) {
 	now := s.App.Now().UnixMilli()
 	use, topics := &diskUse{until: never}, map[string]*topicUse{}
 	holds := offsets.ReadHolds(ctx, s.App, s.Logs)
@@ -87,7 +89,7 @@ func measureDiskUse(ctx context.Context, s *logdir.Selection) (*diskUse, error) 
 		}
 		return nil
 	})
-	if use.until == never || slices.ContainsFunc(s.Homes(), func(d *logdir.Dir) bool { return logdir.HeldByWriter(s.App.FS, d.Path) }) {
+	if use.until == never || slices.ContainsFunc(s.Homes(), func(d *logdir.Dir) bool { return ondisk.HeldByWriter(s.App.FS, d.Path) }) {
 		use.until = now
 	}
 	for _, topic := range use.topics {
@@ -154,7 +156,7 @@ func forecastOf(a *app.App, t logdir.Target, log *seglog.Log, o logdir.TopicSett
 	if d, err := log.Dirtiness(); err == nil && d.FirstDirty > log.Tiers().LocalStart {
 		list.firstDirty, list.compacted = d.FirstDirty, true
 	}
-	facts, policy := logdir.RetentionFacts(a, log, infos), retention.Unlimited
+	facts, policy := ondisk.RetentionFacts(a, log, infos), retention.Unlimited
 	if o.CleanupPolicy.Deletes() && t.Topic != brokermeta.MetadataTopic {
 		policy = retention.Policy{Bytes: o.RetentionBytes, Time: o.RetentionTime}
 	}
@@ -168,7 +170,7 @@ func forecastOf(a *app.App, t logdir.Target, log *seglog.Log, o logdir.TopicSett
 	first := slices.IndexFunc(infos, func(s seglog.SegmentInfo) bool { return !s.Offloaded })
 	var local []retention.Outlook // when the segments from `first` on are offloaded
 	if o.Tiered && !o.RemoteCopyDisabled {
-		if local, err = logdir.RetentionFacts(a, log, infos[first:]).Forecast(localPolicy(o.Options), now); err != nil {
+		if local, err = ondisk.RetentionFacts(a, log, infos[first:]).Forecast(localPolicy(o.Options), now); err != nil {
 			return l, err
 		}
 	}
@@ -279,7 +281,7 @@ func bytesSince(ctx context.Context, a *app.App, log *seglog.Log, s segmentUse, 
 		return int64(float64(s.Size) * float64(s.MaxTimestamp-from) / float64(s.MaxTimestamp-s.first)), nil
 	}
 	if at, found, _ := log.OffsetForTime(from); found && at.Offset >= s.BaseOffset && at.Offset < s.NextOffset && at.Timestamp <= future {
-		p := logdir.NewLocator(a.FS, log.Dir())
+		p := ondisk.NewLocator(a.FS, log.Dir())
 		defer p.Close()
 		position, err := p.Position(at.Offset)
 		return max(0, s.Size-max(0, position)), err

@@ -15,6 +15,8 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
@@ -70,14 +72,14 @@ unless --all or --topic is given. A pipe and JSON always get every row and colum
 			"read, 4 no such offset."),
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(a, args) },
 	}
-	logdir.AddTopicFlag(cmd, &opts.topics)
+	selection.AddTopicFlag(cmd, &opts.topics)
 	opts.span.AddFlags(cmd, a.Now)
 	cmd.Flags().BoolVar(&opts.all, "all", false, "also list leftovers, checkpoints and foreign files; in a log directory, other directories and each empty internal partition")
 	return cmd
 }
 
 func (o *lsOptions) run(a *app.App, args []string) error {
-	s, err := logdir.SelectWhole(a, args, o.topics)
+	s, err := selection.SelectWhole(a, args, o.topics)
 	switch {
 	case err != nil:
 		return err
@@ -256,7 +258,7 @@ func (l *listing) firstTime(s seglog.SegmentInfo) (int64, error) {
 	if s.Offloaded {
 		return record.NoTimestamp, nil
 	}
-	path := logdir.LogPath(l.app.FS, l.dir, s)
+	path := ondisk.LogPath(l.app.FS, l.dir, s)
 	f, size, err := l.app.OpenFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		// A writer has deleted it since it was listed.
@@ -401,7 +403,7 @@ func (f *partitionFigures) clean(out *app.Output) (to, dirty string) {
 
 // listPartitions prints one line per partition and, if all is set, one per other directory. With fold,
 // the empty internal partitions share one line.
-func listPartitions(s *logdir.Selection, all, fold bool) error {
+func listPartitions(s *selection.Selection, all, fold bool) error {
 	out := s.App.Out
 	columns := []app.Column{app.Left("TOPIC"), app.Right("PARTITION").Or("PART"), app.Right("START"), app.Right("END"),
 		app.Right("SEGMENTS").Or("SEGS").Usually("-"), app.Right("SIZE"), app.Right("CLEANED TO").Or("CLEANED").Usually("-"),
@@ -453,7 +455,7 @@ func listPartitions(s *logdir.Selection, all, fold bool) error {
 	return app.EndTable(out, table, len(s.Logs), s.Unread())
 }
 
-func readPartition(s *logdir.Selection, t logdir.Target, brokers brokerFigures) (f partitionFigures, err error) {
+func readPartition(s *selection.Selection, t logdir.Target, brokers brokerFigures) (f partitionFigures, err error) {
 	f.lastTime = record.NoTimestamp
 	var log *seglog.Log
 	if t.Broker != nil {
@@ -466,7 +468,7 @@ func readPartition(s *logdir.Selection, t logdir.Target, brokers brokerFigures) 
 }
 
 // listPartition prints the results of readPartition.
-func listPartition(s *logdir.Selection, table *app.Table, t logdir.Target, tiered bool, f partitionFigures, err error) error {
+func listPartition(s *selection.Selection, table *app.Table, t logdir.Target, tiered bool, f partitionFigures, err error) error {
 	state, style := layout.Live.String(), app.Style("")
 	if err != nil {
 		if state, style = s.CannotRead(t, err), app.Bad; state == layout.Deleted.String() {

@@ -3,7 +3,7 @@ package stat
 import (
 	"maps"
 
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 )
 
@@ -11,9 +11,9 @@ import (
 type brokerFigures map[*kafka.Partition]*kafka.Figures
 
 // askBrokers asks for the figures of those of the selected logs that are on brokers.
-func askBrokers(s *logdir.Selection) (brokerFigures, error) {
+func askBrokers(s *selection.Selection) (brokerFigures, error) {
 	all := brokerFigures{}
-	for c, parts := range logdir.ByBroker(s.Logs) {
+	for c, parts := range selection.ByBroker(s.Logs) {
 		figures, err := c.Figures(s.App.Context(), parts)
 		if err != nil {
 			return nil, err

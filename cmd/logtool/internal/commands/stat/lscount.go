@@ -5,7 +5,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -33,7 +33,7 @@ func (l *listing) records(s seglog.SegmentInfo) (n int64, bound bool, _ error) {
 			return span, true, nil
 		}
 	}
-	path := logdir.LogPath(l.app.FS, l.dir, s)
+	path := ondisk.LogPath(l.app.FS, l.dir, s)
 	unused, err := l.unusedOffsets(path, s)
 	if err != nil {
 		l.app.Verbosef("the records of %s cannot be counted: %v", path, err)

@@ -18,7 +18,8 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/txn"
 	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/htmlreport"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -53,19 +54,19 @@ The records of offloaded segments are read only with --remote.`,
 	}
 	cmd.Flags().StringVar(&opts.file, "html", "", "the `FILE` to write; - is standard output")
 	cmd.Flags().BoolVar(&opts.values, "values", false, "include the last value of each of the heaviest keys")
-	logdir.AddTopicFlag(cmd, &opts.topics)
+	selection.AddTopicFlag(cmd, &opts.topics)
 	cobra.CheckErr(cmd.MarkFlagRequired("html"))
 	return cmd
 }
 
 func (o *reportOptions) run(ctx context.Context, args []string) error {
-	if logdir.IsLogFile(o.file) || filepath.Ext(o.file) == ".properties" {
+	if ondisk.IsLogFile(o.file) || filepath.Ext(o.file) == ".properties" {
 		return app.UsageErrorf("--html %s would overwrite a file of a log or a broker", o.file)
 	}
 	if _, err := o.app.FS.Stat(filepath.Dir(o.file)); err != nil { // fail before minutes of reading
 		return err
 	}
-	s, err := logdir.SelectWhole(o.app, args, o.topics)
+	s, err := selection.SelectWhole(o.app, args, o.topics)
 	if err != nil {
 		return err
 	}
@@ -118,7 +119,7 @@ func (o *reportOptions) incomplete(part string, err error) {
 	}
 }
 
-func (o *reportOptions) addFindings(ctx context.Context, s *logdir.Selection) (*repair.DirReport, error) {
+func (o *reportOptions) addFindings(ctx context.Context, s *selection.Selection) (*repair.DirReport, error) {
 	const most = 200 // of each severity
 	listed := map[seglog.Severity]int{}
 	r, err := repair.VerifyAll(ctx, s, o.topics, func(f health.Finding) error {
@@ -147,7 +148,7 @@ func pageFigures(sum *logSums) htmlreport.Figures {
 		OffloadedSize: sum.offloadedSize, CleanSize: sum.clean, DirtySize: sum.dirty, Scan: sum.scan}
 }
 
-func (o *reportOptions) addTopics(ctx context.Context, s *logdir.Selection) error {
+func (o *reportOptions) addTopics(ctx context.Context, s *selection.Selection) error {
 	sums, err := surveyAll(ctx, s, true, o.values)
 	if err != nil {
 		return err
@@ -187,7 +188,7 @@ func (o *reportOptions) addTopics(ctx context.Context, s *logdir.Selection) erro
 	return nil
 }
 
-func (o *reportOptions) addFreeSpace(s *logdir.Selection) {
+func (o *reportOptions) addFreeSpace(s *selection.Selection) {
 	for _, d := range s.Homes() {
 		if free, err := o.app.FS.FreeSpace(d.Path); err == nil && o.app.InStore(d.Path) == nil {
 			o.page.Free = append(o.page.Free, htmlreport.Free{Directory: d.Path, Bytes: free})
@@ -196,7 +197,7 @@ func (o *reportOptions) addFreeSpace(s *logdir.Selection) {
 }
 
 // addLags sums the lags of each group by topic, over the selected partitions.
-func (o *reportOptions) addLags(ctx context.Context, s *logdir.Selection) error {
+func (o *reportOptions) addLags(ctx context.Context, s *selection.Selection) error {
 	var homes []string
 	hasOffsets := false
 	for _, d := range s.Homes() {
@@ -230,7 +231,7 @@ func (o *reportOptions) addLags(ctx context.Context, s *logdir.Selection) error 
 	return d.Close(unread)
 }
 
-func (o *reportOptions) addTransactions(ctx context.Context, s *logdir.Selection) error {
+func (o *reportOptions) addTransactions(ctx context.Context, s *selection.Selection) error {
 	s.Damaged, s.Unreadable = 0, 0
 	open, err := txn.OpenTransactions(ctx, s)
 	for _, t := range open {

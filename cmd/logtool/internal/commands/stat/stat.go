@@ -16,7 +16,9 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/cmd/logtool/internal/profile"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/checkpoint"
@@ -56,7 +58,7 @@ may be the URL of a store or of a partition in it; only --scan then downloads re
 		ValidArgsFunction: app.CompleteDirs,
 		Annotations:       app.ExitStatus("0 done, 1 could not read, 2 usage, 3 damage found."),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s, err := logdir.SelectWhole(a, args, opts.topics)
+			s, err := selection.SelectWhole(a, args, opts.topics)
 			if err != nil {
 				return err
 			}
@@ -71,7 +73,7 @@ may be the URL of a store or of a partition in it; only --scan then downloads re
 		},
 	}
 	cmd.Flags().BoolVar(&opts.scan, "scan", false, "read every record: checksums, histograms, codecs, keys, timestamp order")
-	logdir.AddTopicFlag(cmd, &opts.topics)
+	selection.AddTopicFlag(cmd, &opts.topics)
 	return cmd
 }
 
@@ -187,7 +189,7 @@ func (s *figures) count(ctx context.Context, segments []seglog.SegmentInfo) erro
 			s.unread++
 			continue
 		}
-		path := logdir.LogPath(s.app.FS, s.dir, info)
+		path := ondisk.LogPath(s.app.FS, s.dir, info)
 		err := s.segment(ctx, &w, path, info, func(pos int64) { progress.Update(done+pos, total) })
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) {
 			s.app.Verbosef("%s was deleted or truncated while it was read", path)
@@ -349,7 +351,7 @@ func (s *figures) lastClose(active seglog.SegmentInfo) string {
 	if s.app.InStore(s.dir) != nil {
 		return "unknown: it is in a store"
 	}
-	if logdir.HeldByWriter(s.app.FS, s.dir) {
+	if ondisk.HeldByWriter(s.app.FS, s.dir) {
 		return "open: a writer is at work"
 	}
 	state, err := (&checkpoint.StateFiles{FS: s.app.FS, Dir: s.dir}).Read()

@@ -9,7 +9,9 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/cmd/logtool/internal/profile"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -58,7 +60,7 @@ type dirFigures struct {
 
 // surveyAll adds up all logs. With scan it reads their records, one topic at a time so that
 // only one profile takes memory.
-func surveyAll(ctx context.Context, s *logdir.Selection, scan, values bool) (dirFigures, error) {
+func surveyAll(ctx context.Context, s *selection.Selection, scan, values bool) (dirFigures, error) {
 	f := dirFigures{topics: map[string]*logSums{}}
 	all := profile.New("", values)
 	progress := s.App.Progress("reading")
@@ -97,7 +99,7 @@ func surveyAll(ctx context.Context, s *logdir.Selection, scan, values bool) (dir
 }
 
 // surveyLog returns the figures that it could read from a log, and an error for any damage.
-func surveyLog(ctx context.Context, s *logdir.Selection, t logdir.Target, p *profile.Profile) (one partitionFigures, counted *figures, err error) {
+func surveyLog(ctx context.Context, s *selection.Selection, t logdir.Target, p *profile.Profile) (one partitionFigures, counted *figures, err error) {
 	counted = newFigures(s.App, t.Path, p)
 	log, err := logdir.OpenTarget(s.App, t)
 	if err != nil {
@@ -117,7 +119,7 @@ func surveyLog(ctx context.Context, s *logdir.Selection, t logdir.Target, p *pro
 	return one, counted, cmp.Or(err, unread, counted.damaged())
 }
 
-func surroundingsOf(s *logdir.Selection, f *dirFigures) {
+func surroundingsOf(s *selection.Selection, f *dirFigures) {
 	var closes []string
 	for _, d := range s.Homes() {
 		if id, err := d.Identity(); err == nil {
@@ -127,7 +129,7 @@ func surroundingsOf(s *logdir.Selection, f *dirFigures) {
 		switch {
 		case stores.IsURL(d.Path):
 			closes = append(closes, "unknown: it is in a store")
-		case logdir.HeldByWriter(d.App.FS, d.Path):
+		case ondisk.HeldByWriter(d.App.FS, d.Path):
 			closes = append(closes, "open: a writer or a broker is at work")
 		case d.Has(layout.CleanShutdownName):
 			closes = append(closes, "clean")
@@ -138,7 +140,7 @@ func surroundingsOf(s *logdir.Selection, f *dirFigures) {
 	f.close = cmp.Or(strings.Join(app.Unique(closes), "; "), "unknown")
 }
 
-func printFigures(s *logdir.Selection, f dirFigures) error {
+func printFigures(s *selection.Selection, f dirFigures) error {
 	out := s.App.Out
 	if out.JSON() {
 		obj := out.Object("log_directory").Text("directory", strings.Join(s.Args, " ")).Int("topics", int64(len(f.topics))).

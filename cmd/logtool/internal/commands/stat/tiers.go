@@ -6,7 +6,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/record"
@@ -30,7 +30,7 @@ func tierOf(s seglog.SegmentInfo) string {
 func statsOf(a *app.App, log *seglog.Log) (seglog.Stats, seglog.Tiers, error) {
 	stats, err := log.Stats()
 	if p := a.InStore(log.Dir()); p != nil {
-		stats.Segments, stats.Size = len(p.Segments), logdir.TotalSize(p.Segments)
+		stats.Segments, stats.Size = len(p.Segments), ondisk.TotalSize(p.Segments)
 		return stats, seglog.Tiers{}, err
 	}
 	return stats, log.Tiers(), err

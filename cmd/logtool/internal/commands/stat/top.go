@@ -14,6 +14,8 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/keyindex"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -57,7 +59,7 @@ log, which deletes only when the program asks for that.`,
 		Annotations:       app.ExitStatus("0 done, 1 could not read, 2 usage, 3 a log is damaged, 4 no such topic."),
 		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
-	logdir.AddTopicFlag(cmd, &opts.topics)
+	selection.AddTopicFlag(cmd, &opts.topics)
 	app.AddLimitFlag(cmd, &opts.limit, "topics")
 	app.AddEnumFlag(cmd, cmd.Flags(), opts.order, "sort", "", "sort order")
 	cmd.Flags().BoolVar(&opts.segments, "segments", false, "list each segment with the time at which retention deletes it")
@@ -65,7 +67,7 @@ log, which deletes only when the program asks for that.`,
 }
 
 func (o *topOptions) run(ctx context.Context, args []string) error {
-	s, err := logdir.SelectWhole(o.app, args, o.topics)
+	s, err := selection.SelectWhole(o.app, args, o.topics)
 	if err != nil {
 		return err
 	}
@@ -99,7 +101,7 @@ func (o *topOptions) run(ctx context.Context, args []string) error {
 
 // suggestCompaction names the command that shows what a compaction would free, which top cannot know without
 // reading the keys. It does so for the first compacted topic that is shown.
-func (o *topOptions) suggestCompaction(s *logdir.Selection, shown []*topicUse) {
+func (o *topOptions) suggestCompaction(s *selection.Selection, shown []*topicUse) {
 	i := slices.IndexFunc(shown, func(u *topicUse) bool {
 		return u.size > 0 && u.settings.CleanupPolicy.Compacts() && !brokermeta.IsInternal(u.name)
 	})
@@ -239,7 +241,7 @@ func (o *topOptions) listSegments(shown []*topicUse) {
 
 // printDisk prints the free space, and the space used by files that belong to no log.
 func (o *topOptions) printDisk(d *logdir.Dir) {
-	out, running := o.app.Out, logdir.HeldByWriter(o.app.FS, d.Path)
+	out, running := o.app.Out, ondisk.HeldByWriter(o.app.FS, d.Path)
 	free, err := o.app.FS.FreeSpace(d.Path)
 	if err != nil {
 		o.app.Warnf("%v", err)

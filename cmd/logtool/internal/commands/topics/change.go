@@ -14,7 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/properties"
@@ -24,7 +26,7 @@ import (
 
 // change is one run of create, alter or delete.
 type change struct {
-	logdir.Guard
+	safety.Guard
 	app                  *app.App
 	where, name          string
 	partitions, replicas int64 // 0 unless given
@@ -42,7 +44,7 @@ func (c *change) addFlags(cmd *cobra.Command, run func(context.Context) error) *
 		if c.partitions > math.MaxInt32 || c.replicas > math.MaxInt16 {
 			return app.UsageErrorf("too many partitions or replicas")
 		}
-		return logdir.ExplainMissing(run(cmd.Context()), c.where)
+		return brokerclient.ExplainMissing(run(cmd.Context()), c.where)
 	}
 	return cmd
 }
@@ -75,7 +77,7 @@ func (c *change) apply(create bool, do func(*kafka.Client) error) error {
 	if !kafka.IsURL(c.where) {
 		return c.inDirectory(create, do)
 	}
-	client, err := logdir.ConnectWhole(c.app, c.where)
+	client, err := brokerclient.ConnectWhole(c.app, c.where)
 	if err != nil {
 		return err
 	}
@@ -290,7 +292,7 @@ func newDeleteCommand(a *app.App) *cobra.Command {
 		Long:    "Delete a topic with its records, its settings and the offsets that groups have committed\nfor it. On a terminal it asks for confirmation. In a script, pass --yes.",
 		Example: "  logtool topics delete kafka://localhost:9092/orders --yes",
 	}
-	c.AddConfirmFlags(cmd, logdir.YesAsks)
+	c.AddConfirmFlags(cmd, safety.YesAsks)
 	return c.addFlags(cmd, c.delete)
 }
 

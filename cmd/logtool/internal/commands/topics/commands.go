@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 )
 
@@ -37,9 +38,9 @@ topic stay in the directory until the server runs again.`,
 		sub := command(a)
 		sub.ValidArgsFunction = app.CompleteDirs
 		if sub.Name() == "alter" { // its check of a compacted topic needs no files
-			cmd.AddCommand(logdir.ReachesBrokers(sub))
+			cmd.AddCommand(preflight.ReachesBrokers(sub))
 		} else {
-			cmd.AddCommand(logdir.ReachesBrokers(sub, "force"))
+			cmd.AddCommand(preflight.ReachesBrokers(sub, "force"))
 		}
 	}
 	return []*cobra.Command{cmd}

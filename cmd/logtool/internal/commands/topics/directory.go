@@ -10,7 +10,9 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -28,7 +30,7 @@ func (c *change) check(create bool) error {
 		return layout.CheckTopic(c.name)
 	case err != nil:
 		return err
-	case home == nil && slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return logdir.IsLogFile(e.Name()) && e.Name() != layout.LockFileName }):
+	case home == nil && slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return ondisk.IsLogFile(e.Name()) && e.Name() != layout.LockFileName }):
 		return notALogDirectory(c.where)
 	case !create && !c.isIn(home):
 		return &kafka.MissingError{Topic: c.name, Partition: -1}
@@ -90,7 +92,7 @@ func (c *change) inDirectory(create bool, do func(*kafka.Client) error) (err err
 	defer func() { err = errors.Join(err, srv.Shutdown(context.Background())) }()
 	pipes := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 	go srv.ServeListener(pipes, server.ListenerOptions{Advertise: "directory:9092"})
-	client, err := logdir.ConnectWhole(c.app, logdir.Through(c.app, "directory", pipes.dial))
+	client, err := brokerclient.ConnectWhole(c.app, brokerclient.Through(c.app, "directory", pipes.dial))
 	if err != nil {
 		return err
 	}

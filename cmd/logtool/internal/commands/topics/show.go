@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -36,11 +38,11 @@ func find(ctx context.Context, a *app.App, where, name string) (all []topic, err
 	} else {
 		all, err = findInDirectory(a, where, name)
 	}
-	return all, logdir.ExplainMissing(err, where)
+	return all, brokerclient.ExplainMissing(err, where)
 }
 
 func findOnBroker(ctx context.Context, a *app.App, url, name string) (all []topic, err error) {
-	c, err := logdir.ConnectWhole(a, url)
+	c, err := brokerclient.ConnectWhole(a, url)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +81,7 @@ func topicOf(t kafka.Topic, settings []kafka.Setting) topic {
 
 // findInDirectory takes no lock, so a broker may be running.
 func findInDirectory(a *app.App, path, name string) (all []topic, err error) {
-	s, err := logdir.List(a, path)
+	s, err := selection.List(a, path)
 	if err != nil {
 		return nil, err
 	}

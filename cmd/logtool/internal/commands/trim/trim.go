@@ -15,6 +15,9 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/operate/control"
@@ -60,8 +63,8 @@ script, pass --yes.`,
 	flags.Var(app.NewSinceFlag(a, &opts.olderThan, &opts.asOf), "older-than", "delete segments whose records are all older than this, such as 36h, 7d or a TIME")
 	flags.Var((*app.SizeFlag)(&opts.keepSize), "keep-size", "delete the oldest segments but keep at least this much, such as 10GiB")
 	flags.Var((*app.SizeFlag)(&opts.free), "free", "delete the oldest segments of all topics to free this much, such as 20GB")
-	logdir.AddTopicFlag(cmd, &opts.topics)
-	opts.AddConfirmFlags(cmd, logdir.YesAsks)
+	selection.AddTopicFlag(cmd, &opts.topics)
+	opts.AddConfirmFlags(cmd, safety.YesAsks)
 	opts.AddForceFlag(cmd)
 	cmd.MarkFlagsMutuallyExclusive("before", "older-than", "keep-size", "free")
 	cmd.MarkFlagsOneRequired("before", "older-than", "keep-size", "free")
@@ -80,11 +83,11 @@ type trimOptions struct {
 	free      int64
 	topics    []string
 	holds     offsets.Holds
-	logdir.Guard
+	safety.Guard
 }
 
 func (o *trimOptions) run(ctx context.Context, args []string) error {
-	s, err := logdir.SelectToDelete(o.app, args, o.topics)
+	s, err := selection.SelectToDelete(o.app, args, o.topics)
 	if err != nil {
 		return err
 	}
@@ -124,7 +127,7 @@ func (o *trimOptions) run(ctx context.Context, args []string) error {
 	return cmp.Or(err, s.Failure("could not be trimmed"))
 }
 
-func (o *trimOptions) planAll(ctx context.Context, s *logdir.Selection) (plans []trimmed, err error) {
+func (o *trimOptions) planAll(ctx context.Context, s *selection.Selection) (plans []trimmed, err error) {
 	if o.free > 0 {
 		if err := o.Allow(s.Logs, o.CheckRecovery); err != nil {
 			return nil, err
@@ -225,7 +228,7 @@ type trimmed struct {
 	removed    int  // how many of the segments freeFullDisks has removed
 }
 
-func (t trimmed) bytes() int64 { return logdir.TotalSize(t.segments) }
+func (t trimmed) bytes() int64 { return ondisk.TotalSize(t.segments) }
 
 // local returns t without its offloaded and linked segments, whose deletion frees no disk space.
 func (t trimmed) local() trimmed {
@@ -239,7 +242,7 @@ func (o *trimOptions) plan(ctx context.Context, t logdir.Target, log *seglog.Log
 	if err != nil {
 		return trimmed{}, err
 	}
-	bounds, facts, policy := log.Offsets(), logdir.RetentionFacts(o.app, log, all), retention.Unlimited
+	bounds, facts, policy := log.Offsets(), ondisk.RetentionFacts(o.app, log, all), retention.Unlimited
 	now := o.app.Now()
 	switch {
 	case o.before.IsSet():
@@ -378,7 +381,7 @@ func (o *trimOptions) print(t trimmed, partition string) error {
 }
 
 // planFree selects the oldest segments across all logs until their sizes add up to --free.
-func (o *trimOptions) planFree(ctx context.Context, s *logdir.Selection) ([]trimmed, error) {
+func (o *trimOptions) planFree(ctx context.Context, s *selection.Selection) ([]trimmed, error) {
 	type candidate struct {
 		plan     int
 		segment  seglog.SegmentInfo
@@ -396,7 +399,7 @@ func (o *trimOptions) planFree(ctx context.Context, s *logdir.Selection) ([]trim
 			return nil
 		}
 		// With a retention time of 0, the deadlines order the segments by age.
-		outlook, err := logdir.RetentionFacts(o.app, log, segments).Forecast(retention.Policy{Bytes: -1, CapsTime: true}, o.app.Now().UnixMilli())
+		outlook, err := ondisk.RetentionFacts(o.app, log, segments).Forecast(retention.Policy{Bytes: -1, CapsTime: true}, o.app.Now().UnixMilli())
 		if err != nil {
 			return err
 		}

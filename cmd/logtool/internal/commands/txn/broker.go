@@ -8,13 +8,15 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/txn"
 )
 
 // openOnBroker is OpenTransactions for the partitions of one broker.
-func openOnBroker(ctx context.Context, s *logdir.Selection) (open []Transaction, err error) {
+func openOnBroker(ctx context.Context, s *selection.Selection) (open []Transaction, err error) {
 	var parts []*kafka.Partition
 	targets := map[*kafka.Partition]logdir.Target{}
 	err = s.Visit(ctx, func(t logdir.Target) error {
@@ -35,7 +37,7 @@ func openOnBroker(ctx context.Context, s *logdir.Selection) (open []Transaction,
 
 // endOnBroker is --abort for a partition of a broker.
 func (o *transactionsOptions) endOnBroker(ctx context.Context, url string) error {
-	s, err := logdir.SelectWhole(o.app, []string{url}, nil)
+	s, err := selection.SelectWhole(o.app, []string{url}, nil)
 	if err != nil {
 		return err
 	}
@@ -56,7 +58,7 @@ func (o *transactionsOptions) endOnBroker(ctx context.Context, url string) error
 
 // idsOnBroker returns all transactional ids of a broker, or the one that id names if it exists.
 func idsOnBroker(ctx context.Context, a *app.App, url string, id []string) ([]txn.Metadata, error) {
-	c, err := logdir.ConnectWhole(a, url)
+	c, err := brokerclient.ConnectWhole(a, url)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +88,7 @@ func touchedBy(d *logdir.Dir, m txn.Metadata) (touched []logdir.Target) {
 }
 
 func fence(ctx context.Context, a *app.App, url string, m txn.Metadata) error {
-	c, err := logdir.ConnectWhole(a, url)
+	c, err := brokerclient.ConnectWhole(a, url)
 	if err != nil {
 		return err
 	}

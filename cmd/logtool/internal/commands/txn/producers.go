@@ -5,7 +5,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 )
 
 func newProducersCommand(a *app.App) *cobra.Command {
@@ -41,7 +41,7 @@ func listProducers(a *app.App, dir string, limit int) error {
 		return app.UsageErrorf("--limit %d: want 0 or more", limit)
 	}
 	var producers []producerOf
-	several, err := logdir.EachLog(a, dir, func(partition string, log *seglog.Log) error {
+	several, err := selection.EachLog(a, dir, func(partition string, log *seglog.Log) error {
 		all, err := log.Producers()
 		for _, p := range all {
 			producers = append(producers, producerOf{partition, p})
@@ -70,7 +70,7 @@ func printProducers(a *app.App, several bool, producers []producerOf) error {
 	out := a.Out
 	columns := []app.Column{app.Right("PRODUCER"), app.Right("EPOCH"), app.Right("LAST SEQUENCE"), app.Right("LAST OFFSET"), app.Left("LAST TIME"),
 		app.Right("COORDINATOR EPOCH"), app.Right("OPEN SINCE")}
-	table := out.Table(logdir.WithPartition(several, columns)...)
+	table := out.Table(selection.WithPartition(several, columns)...)
 	for _, p := range producers {
 		var err error
 		if out.JSON() {
@@ -88,7 +88,7 @@ func printProducers(a *app.App, several bool, producers []producerOf) error {
 		} else {
 			cells := []any{p.ID, p.Epoch, app.OrDash(int64(p.LastSequence)), app.OrDash(p.LastOffset), app.TimeTextSeconds(p.LastTimestamp),
 				app.OrDash(int64(p.CoordinatorEpoch)), app.OrDash(p.TransactionStart)}
-			err = table.Row(logdir.InPartition(several, p.partition, cells)...)
+			err = table.Row(selection.InPartition(several, p.partition, cells)...)
 		}
 		if err != nil {
 			return err

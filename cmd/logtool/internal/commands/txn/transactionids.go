@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/txn"
@@ -67,7 +68,7 @@ func newTransactionsDescribeCommand(a *app.App) *cobra.Command {
 }
 
 func newTransactionsAbortCommand(a *app.App) *cobra.Command {
-	var g logdir.Guard
+	var g safety.Guard
 	cmd := &cobra.Command{
 		Use:   "abort DIR ID",
 		Short: "abort the transaction of an id in all its partitions",
@@ -180,7 +181,7 @@ func describeTransactionalID(a *app.App, m txn.Metadata) error {
 	return table.Flush()
 }
 
-func abortTransactionalID(ctx context.Context, a *app.App, g *logdir.Guard, path, id string) error {
+func abortTransactionalID(ctx context.Context, a *app.App, g *safety.Guard, path, id string) error {
 	d, m, err := transactionalID(ctx, a, path, id)
 	if err != nil {
 		return err

@@ -12,6 +12,9 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/preflight"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -25,7 +28,7 @@ type transactionsOptions struct {
 	limit   int
 	abort   int64
 	hanging bool // list only hanging transactions
-	logdir.Guard
+	safety.Guard
 }
 
 func newTransactionsCommand(a *app.App) *cobra.Command {
@@ -77,9 +80,9 @@ broker then keeps running. STATUS is unknown if the user may not see all transac
 	opts.AddConfirmFlags(cmd, "confirm the abort")
 	opts.AddReplicasFlag(cmd)
 	for _, sub := range []*cobra.Command{newTransactionsListCommand(a), newTransactionsDescribeCommand(a), newFindHangingCommand(a), newTransactionsAbortCommand(a)} {
-		cmd.AddCommand(logdir.ReachesBrokers(sub))
+		cmd.AddCommand(preflight.ReachesBrokers(sub))
 	}
-	return logdir.ReachesBrokers(cmd)
+	return preflight.ReachesBrokers(cmd)
 }
 
 func newFindHangingCommand(a *app.App) *cobra.Command {
@@ -134,7 +137,7 @@ type Transaction struct {
 }
 
 func (o *transactionsOptions) find(ctx context.Context, path string) (open []Transaction, several bool, err error) {
-	s, err := logdir.SelectWhole(o.app, []string{path}, nil)
+	s, err := selection.SelectWhole(o.app, []string{path}, nil)
 	if err != nil {
 		return nil, false, err
 	}
@@ -147,7 +150,7 @@ func (o *transactionsOptions) find(ctx context.Context, path string) (open []Tra
 }
 
 // OpenTransactions returns the open transactions of all selected logs.
-func OpenTransactions(ctx context.Context, s *logdir.Selection) (open []Transaction, err error) {
+func OpenTransactions(ctx context.Context, s *selection.Selection) (open []Transaction, err error) {
 	homes := map[*logdir.Dir][]txn.TopicPartition{}
 	err = s.Each(ctx, func(t logdir.Target, log *seglog.Log) error {
 		warnOfLostSnapshots(s.App, t, log)
@@ -202,7 +205,7 @@ func (o *transactionsOptions) print(several bool, open []Transaction) error {
 	if withStatus {
 		columns = append(columns, app.Left("STATUS"), app.Left("TRANSACTIONAL ID"))
 	}
-	table := out.Table(logdir.WithPartition(several, columns)...)
+	table := out.Table(selection.WithPartition(several, columns)...)
 	now := o.app.Now().UnixMilli()
 	for _, t := range open {
 		since := t.LastWrite
@@ -233,7 +236,7 @@ func (o *transactionsOptions) print(several bool, open []Transaction) error {
 			if withStatus {
 				cells = append(cells, string(t.Status), app.Escaped(cmp.Or(t.ID, "-")))
 			}
-			err = table.Row(logdir.InPartition(several, t.Log.Name(), cells)...)
+			err = table.Row(selection.InPartition(several, t.Log.Name(), cells)...)
 		}
 		if err != nil {
 			return err
@@ -246,7 +249,7 @@ func (o *transactionsOptions) print(several bool, open []Transaction) error {
 }
 
 func (o *transactionsOptions) end(ctx context.Context, dir string) error {
-	dir, err := logdir.OnePath(o.app, dir)
+	dir, err := selection.OnePath(o.app, dir)
 	if err == nil {
 		err = o.Allow([]logdir.Target{logdir.TargetAt(o.app, dir)}, o.CheckReplicas, o.CheckEnd)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/cmd/logtool/internal/users"
 	"github.com/seglog/seglog/server/access"
@@ -54,7 +54,7 @@ func userCommand(a *app.App, cmd *cobra.Command, open func(string) (*access.Stor
 		}
 		name := strings.TrimPrefix(args[1], "User:")
 		var did string
-		err = logdir.ChangeFile(cmd.Context(), a, args[0], func() (err error) {
+		err = safety.ChangeFile(cmd.Context(), a, args[0], func() (err error) {
 			did, err = run(cmd.Context(), file, name)
 			return err
 		})

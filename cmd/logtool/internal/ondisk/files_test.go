@@ -1,4 +1,4 @@
-package logdir
+package ondisk
 
 import (
 	"io/fs"

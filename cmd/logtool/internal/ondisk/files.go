@@ -1,4 +1,5 @@
-package logdir
+// Package ondisk looks at the files of one log, for facts that the library's API does not expose.
+package ondisk
 
 import (
 	"errors"
@@ -68,4 +69,26 @@ func FirstLocal(a *app.App, dir string) int64 {
 		}
 	}
 	return 0
+}
+
+func Exists(a *app.App, path string) bool {
+	_, err := a.FS.Stat(path)
+	return err == nil
+}
+
+// RemoveMarked unlinks the replaced (.deleted) files. A Dir does that after a delay, which this process
+// does not wait for. A Dir that is still open may remove some of them meanwhile.
+func RemoveMarked(a *app.App, dir string) error {
+	entries, err := a.FS.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if f, ok := layout.ParseFile(e.Name()); ok && f.State == layout.Deleted {
+			if err := vfs.RemoveIfExists(a.FS, filepath.Join(dir, e.Name())); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -1,16 +1,17 @@
-package logdir
+package selection
 
 import (
 	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/layout"
 )
 
 // Added returns the partitions that the topics of s.Logs have got since Select, if the arguments name them. It does not
 // change s. The partitions of brokers are refreshed.
-func (s *Selection) Added() ([]Target, error) {
+func (s *Selection) Added() ([]logdir.Target, error) {
 	topics, known := map[string]bool{}, map[string]bool{}
 	for _, t := range s.Logs {
 		topics[t.Topic], known[t.Name()] = true, true
@@ -26,7 +27,7 @@ func (s *Selection) Added() ([]Target, error) {
 			return nil, err
 		}
 	}
-	added := slices.DeleteFunc(now.Logs, func(t Target) bool {
+	added := slices.DeleteFunc(now.Logs, func(t logdir.Target) bool {
 		old := known[t.Name()] || !topics[t.Topic]
 		known[t.Name()] = true
 		return old
@@ -54,7 +55,7 @@ func (s *Selection) addAgain(arg string, topics map[string]bool) error {
 		}
 		return nil
 	}
-	for _, item := range splitList(arg) {
+	for _, item := range logdir.SplitList(arg) {
 		if err := s.addAgain(item, topics); err != nil {
 			return err
 		}
@@ -68,7 +69,7 @@ func (s *Selection) addMatches(path, name string, topics map[string]bool) error 
 	if info, err := s.App.FS.Stat(path); err != nil || !info.IsDir() {
 		return nil // the logs in it report that it is gone
 	}
-	d, ok, err := Find(s.App, path)
+	d, ok, err := logdir.Find(s.App, path)
 	if !ok {
 		return err
 	}
@@ -76,10 +77,10 @@ func (s *Selection) addMatches(path, name string, topics map[string]bool) error 
 		matches, _ := filepath.Match(name, filepath.Base(d.PartitionPath(p)))
 		return matches || p.Topic == name
 	}
-	d.leaveOut(func(p layout.Dir) bool { return topics[p.Topic] && named(p) })
+	d.LeaveOut(func(p layout.Dir) bool { return topics[p.Topic] && named(p) })
 	for _, p := range d.Partitions {
 		if named(p) {
-			s.Logs = append(s.Logs, Target{Dir: p, Path: d.PartitionPath(p), Home: At(s.App, path)})
+			s.Logs = append(s.Logs, logdir.Target{Dir: p, Path: d.PartitionPath(p), Home: logdir.At(s.App, path)})
 		}
 	}
 	return nil

@@ -1,4 +1,4 @@
-package logdir
+package brokerclient
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/javaprops"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/checkpoint"
@@ -28,14 +29,14 @@ type clientFile struct {
 func (f *clientFile) read(a *app.App) (s kafka.Security, err error) {
 	text, err := readSmall(f.path, func(data []byte) ([]byte, error) {
 		text, err := textfile.Decode(data, textfile.Keep)
-		return text, cmp.Or(err, checkWideKeys(data))
+		return text, cmp.Or(err, javaprops.CheckWideKeys(data))
 	})
 	if err != nil {
 		return s, err
 	}
 	props, lines, ok := kafka.LibrdkafkaProperties(text)
 	if !ok {
-		if text, err = forJava(text); err == nil {
+		if text, err = javaprops.ForJava(text); err == nil {
 			props, err = checkpoint.ParseProperties(text)
 		}
 		lines = checkpoint.LinesOfProperties(text)

@@ -1,7 +1,8 @@
-package logdir
+// Package selection resolves the PATH arguments of logtool to logs, and visits them.
+package selection
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -10,12 +11,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/brokermeta"
-	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
-	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/files/partitionlist"
 )
 
 // PathsHelp is the paragraph of the help that explains PATH arguments.
@@ -28,39 +30,13 @@ const URLHelp = `ls, stat, cat, dump, lookup, verify, console and bench also rea
 own, or that of a Kafka cluster with Aiven's plugin. A URL names the store, a partition or
 a file: s3://bucket/prefix, s3://bucket/prefix/orders-0, file:///path/orders-0.`
 
-// Target is one log that a command works on.
-type Target struct {
-	layout.Dir        // topic and partition, if the directory name has them
-	Path       string // the log's directory
-	File       string // set if the argument named a file of the log
-	Home       *Dir   // its log directory; nil for a standalone log
-	Implicit   bool   // it was selected by naming its log directory, or its broker
-	// Broker is set for a partition of a running broker. Path is then its URL.
-	Broker *kafka.Partition
-
-	compaction checkpoint.Compaction // of a standalone log
-}
-
-// Name is "topic-partition", or the path if the directory is not named like a partition.
-func (t Target) Name() string {
-	if t.Topic == "" {
-		return t.Path
-	}
-	return fmt.Sprintf("%s-%d", t.Topic, t.Partition)
-}
-
-// Internal reports whether the log belongs to one of Kafka's internal topics.
-func (t Target) Internal() bool {
-	return (t.Home != nil || t.Broker != nil) && brokermeta.IsInternal(t.Topic)
-}
-
 // Selection is the set of logs that a command's arguments name.
 type Selection struct {
 	App    *app.App
 	Args   []string
-	Logs   []Target
-	Dirs   []*Dir // log directories that were named
-	Single bool   // exactly one log or file was named, so results need no label
+	Logs   []logdir.Target
+	Dirs   []*logdir.Dir // log directories that were named
+	Single bool          // exactly one log or file was named, so results need no label
 
 	Damaged, Unreadable int // logs that could not be read
 
@@ -106,13 +82,13 @@ func (s *Selection) find(topics []string) (*Selection, error) {
 		}
 	}
 	seen := map[[2]string]bool{}
-	s.Logs = slices.DeleteFunc(s.Logs, func(t Target) bool {
-		key := [2]string{realPath(a, t.Path), t.File}
+	s.Logs = slices.DeleteFunc(s.Logs, func(t logdir.Target) bool {
+		key := [2]string{logdir.RealPath(a, t.Path), t.File}
 		twice := seen[key]
 		seen[key] = true
 		return twice
 	})
-	slices.SortStableFunc(s.Logs, func(a, b Target) int { return compareDirs(a.Dir, b.Dir) })
+	slices.SortStableFunc(s.Logs, func(a, b logdir.Target) int { return logdir.CompareDirs(a.Dir, b.Dir) })
 	s.Single = len(s.Dirs) == 0 && len(s.Logs) == 1 && !s.wholeBroker
 	if !s.onlyLists {
 		s.Cover(func(topic string) bool {
@@ -143,10 +119,6 @@ func (s *Selection) withoutLeftovers(paths []string) ([]string, error) {
 	return paths, nil
 }
 
-func compareDirs(a, b layout.Dir) int {
-	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-}
-
 func (s *Selection) add(path string, several bool) error {
 	if kafka.IsURL(path) {
 		return s.addBroker(path)
@@ -157,28 +129,28 @@ func (s *Selection) add(path string, several bool) error {
 	}
 	info, err := s.App.FS.Stat(path)
 	release()
-	if err != nil && s.takesAbsent && isMissing(s.App, path) {
-		s.Logs = append(s.Logs, TargetAt(s.App, path))
+	if err != nil && s.takesAbsent && logdir.IsMissing(s.App, path) {
+		s.Logs = append(s.Logs, logdir.TargetAt(s.App, path))
 		return nil
 	} else if err != nil {
-		return ExplainAbsent(s.App, path, err)
+		return logdir.ExplainAbsent(s.App, path, err)
 	}
 	if !info.IsDir() {
-		if several && At(s.App, filepath.Dir(path)) != nil {
+		if several && logdir.At(s.App, filepath.Dir(path)) != nil {
 			return nil // data/* matches the checkpoints too
 		}
-		t := TargetAt(s.App, filepath.Dir(path))
+		t := logdir.TargetAt(s.App, filepath.Dir(path))
 		t.File = path
 		s.Logs = append(s.Logs, t)
 		return nil
 	}
-	switch d := At(s.App, path); {
+	switch d := logdir.At(s.App, path); {
 	case d == nil:
-		t := TargetAt(s.App, path)
-		if deleted := t.deletedError(); deleted == nil {
+		t := logdir.TargetAt(s.App, path)
+		if deleted := t.DeletedError(); deleted == nil {
 			s.Logs = append(s.Logs, t)
 		} else if several {
-			leaveOutDeleted(s.App, deleted)
+			logdir.LeaveOutDeleted(s.App, deleted)
 		} else {
 			return fmt.Errorf("%s: %w", path, deleted)
 		}
@@ -199,9 +171,9 @@ func matchesTopic(pattern, topic string, internal bool) bool {
 
 // keep drops the logs of other topics.
 func (s *Selection) keep(topics []string) error {
-	matches := func(pattern string, t Target) bool { return matchesTopic(pattern, t.Topic, t.Internal()) }
+	matches := func(pattern string, t logdir.Target) bool { return matchesTopic(pattern, t.Topic, t.Internal()) }
 	for _, pattern := range topics {
-		if !slices.ContainsFunc(s.Logs, func(t Target) bool { return matches(pattern, t) }) {
+		if !slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return matches(pattern, t) }) {
 			var names []string
 			for topic := range s.ByTopic {
 				names = append(names, topic)
@@ -210,14 +182,14 @@ func (s *Selection) keep(topics []string) error {
 			return app.Hint(app.WithNearest(err, pattern, names), "logtool ls "+s.String())
 		}
 	}
-	s.Logs = slices.DeleteFunc(s.Logs, func(t Target) bool {
+	s.Logs = slices.DeleteFunc(s.Logs, func(t logdir.Target) bool {
 		return len(topics) > 0 && !slices.ContainsFunc(topics, func(pattern string) bool { return matches(pattern, t) })
 	})
 	return nil
 }
 
 // ByPattern reports whether only a glob has selected the topic of t. The glob 'data/orders-*' names orders.
-func (s *Selection) ByPattern(t Target, topics []string) bool {
+func (s *Selection) ByPattern(t logdir.Target, topics []string) bool {
 	if len(topics) > 0 {
 		return !slices.Contains(topics, t.Topic)
 	}
@@ -225,7 +197,7 @@ func (s *Selection) ByPattern(t Target, topics []string) bool {
 	var paths []string
 	for _, arg := range s.Args {
 		if isList(s.App, arg) {
-			paths = append(paths, splitList(arg)...)
+			paths = append(paths, logdir.SplitList(arg)...)
 		} else {
 			paths = append(paths, arg)
 		}
@@ -244,11 +216,11 @@ func (s *Selection) ByPattern(t Target, topics []string) bool {
 // wholeLogs replaces each selected file with the log that it belongs to.
 func (s *Selection) wholeLogs() error {
 	for _, t := range s.Logs {
-		if t.File != "" && !IsLogFile(t.File) {
+		if t.File != "" && !ondisk.IsLogFile(t.File) {
 			return fmt.Errorf("%s is not a file of a log", t.File)
 		}
 	}
-	s.Logs = slices.CompactFunc(s.Logs, func(a, b Target) bool { return a.Path == b.Path })
+	s.Logs = slices.CompactFunc(s.Logs, func(a, b logdir.Target) bool { return a.Path == b.Path })
 	s.Single = len(s.Dirs) == 0 && len(s.Logs) == 1 && !s.wholeBroker
 	return nil
 }
@@ -311,118 +283,15 @@ func (s *Selection) String() string {
 }
 
 // Label is the name of a log in results, or "" if there is only one.
-func (s *Selection) Label(t Target) string {
+func (s *Selection) Label(t logdir.Target) string {
 	if s.Single {
 		return ""
 	}
 	return t.Name()
 }
 
-func realPath(a *app.App, path string) string {
-	if abs, err := vfs.Abs(a.FS, path); err == nil {
-		path = filepath.Clean(abs)
-	}
-	return a.FS.Resolve(path)
-}
-
-// TargetAt returns the log at path with its enclosing log directory. It resolves "." and symbolic
-// links.
-func TargetAt(a *app.App, path string) Target {
-	t := Target{Path: path}
-	for _, place := range []string{filepath.Clean(path), realPath(a, path)} {
-		name, err := layout.ParseDir(filepath.Base(place))
-		if err != nil || name.State != layout.Live {
-			continue
-		}
-		t.Dir = name
-		if d := At(a, filepath.Dir(place)); d != nil && d.Marked {
-			t.Home = d
-			return t
-		}
-	}
-	t.compaction = checkpoint.ReadCompaction(a.FS, path)
-	return t
-}
-
-// ExpandAll replaces globs, lists, topics and server.properties with the paths that they stand for.
-func ExpandAll(a *app.App, args []string) (paths []string, err error) {
-	for _, arg := range args {
-		more, err := expand(a, arg)
-		if err != nil {
-			return nil, err
-		}
-		paths = append(paths, more...)
-	}
-	return paths, nil
-}
-
-// expand returns the paths that an argument stands for. An argument that exists, or that matches
-// nothing, is returned unchanged.
-func expand(a *app.App, arg string) ([]string, error) {
-	if kafka.IsURL(arg) {
-		return []string{arg}, nil
-	}
-	info, err := a.FS.Stat(arg)
-	switch {
-	case err == nil && !info.IsDir() && filepath.Ext(arg) == ".properties" && !IsLogFile(arg):
-		return readServerProperties(a, arg)
-	case err == nil || arg == "":
-		return []string{arg}, nil
-	case isList(a, arg):
-		return ExpandAll(a, splitList(arg))
-	}
-	d, name := At(a, filepath.Dir(filepath.Clean(arg))), filepath.Base(arg)
-	if d != nil {
-		d.leaveOut(func(p layout.Dir) bool {
-			folder := filepath.Base(d.PartitionPath(p))
-			matches, _ := filepath.Match(name, folder)
-			return p.Topic == name || matches && folder != name // ExplainAbsent reports a single partition
-		})
-	}
-	if matches, _ := filepath.Glob(arg); len(matches) > 0 {
-		return matches, nil
-	}
-	var partitions []string
-	if d != nil {
-		for _, p := range slices.Concat(d.metadata, d.Partitions) {
-			if p.Topic == name {
-				partitions = append(partitions, d.PartitionPath(p))
-			}
-		}
-	}
-	if partitions == nil && d != nil && len(d.missingAmong(func(p layout.Dir) bool { return p.Topic == name })) > 0 {
-		return nil, app.Damagef("no partition of %s is left", arg)
-	}
-	if partitions == nil {
-		return []string{arg}, nil
-	}
-	return partitions, nil
-}
-
-// isList reports whether the commas in arg separate paths. They do not if they belong to the name of something that exists.
-func isList(a *app.App, arg string) bool {
-	comma := strings.LastIndexByte(arg, ',')
-	if comma < 0 {
-		return false
-	}
-	if end := strings.IndexAny(arg[comma:], "/"+string(filepath.Separator)); end >= 0 {
-		arg = arg[:comma+end]
-	}
-	matches, _ := filepath.Glob(arg) // a malformed pattern matches nothing
-	return len(matches) == 0 && !exists(a, arg)
-}
-
-func splitList(list string) (items []string) {
-	for item := range strings.SplitSeq(list, ",") {
-		if item = strings.TrimSpace(item); item != "" {
-			items = append(items, item)
-		}
-	}
-	return items
-}
-
 // Homes returns the log directories that were named or that contain a selected log.
-func (s *Selection) Homes() []*Dir {
+func (s *Selection) Homes() []*logdir.Dir {
 	homes := slices.Clone(s.Dirs)
 	for _, t := range s.Logs {
 		if t.Home != nil && !slices.Contains(homes, t.Home) {
@@ -433,9 +302,9 @@ func (s *Selection) Homes() []*Dir {
 }
 
 // WithMetadata returns the metadata logs of the named directories, followed by the selected logs.
-func (s *Selection) WithMetadata() (logs []Target) {
+func (s *Selection) WithMetadata() (logs []logdir.Target) {
 	for _, d := range s.Dirs {
-		for _, p := range d.metadata {
+		for _, p := range d.Metadata {
 			logs = append(logs, d.Target(p))
 		}
 	}
@@ -443,7 +312,7 @@ func (s *Selection) WithMetadata() (logs []Target) {
 }
 
 // ByTopic yields the logs grouped by topic. It relies on Logs being sorted by topic.
-func (s *Selection) ByTopic(yield func(string, []Target) bool) {
+func (s *Selection) ByTopic(yield func(string, []logdir.Target) bool) {
 	for rest := s.Logs; len(rest) > 0; {
 		n := 1
 		for n < len(rest) && rest[n].Topic == rest[0].Topic {
@@ -454,4 +323,41 @@ func (s *Selection) ByTopic(yield func(string, []Target) bool) {
 		}
 		rest = rest[n:]
 	}
+}
+
+// Cover gives the run exit status 3 if the named directories lack a partition of a wanted topic. Select does that itself.
+func (s *Selection) Cover(wanted func(topic string) bool) {
+	for _, d := range s.Dirs {
+		d.LeaveOut(func(p layout.Dir) bool { return wanted(p.Topic) })
+	}
+}
+
+// Lost returns the partitions of the wanted topics that the named directories list and lack, with their topic ids.
+func (s *Selection) Lost(wanted func(topic string) bool) map[layout.Dir][16]byte {
+	lost := map[layout.Dir][16]byte{}
+	for _, d := range s.Dirs {
+		absent := d.ListedButAbsent(func(p layout.Dir) bool { return wanted(p.Topic) })
+		if len(absent) == 0 {
+			continue
+		}
+		list, _ := partitionlist.Read(d.App.FS, d.Path) // ListedButAbsent has read it too
+		for _, p := range absent {
+			lost[p] = list.Get(filepath.Base(d.PartitionPath(p))).TopicID
+		}
+	}
+	return lost
+}
+
+// SelectToRewrite selects the logs to compact, pack or erase from. A whole log directory requires --topic.
+func SelectToRewrite(a *app.App, args, topics []string, verb string) (*Selection, error) {
+	s, err := SelectToDelete(a, args, topics)
+	switch {
+	case errors.Is(err, app.ErrNotFound) && len(args) == 1 && logdir.TargetAt(a, args[0]).Topic != "":
+		return nil, app.UsageErrorf("--topic needs a log directory, but %s is a partition", args[0])
+	case err != nil:
+		return nil, err
+	case len(s.Dirs) > 0 && len(topics) == 0:
+		return nil, app.UsageErrorf("%s is a log directory: select the topics to %s with --topic", s, verb)
+	}
+	return s, nil
 }

@@ -1,4 +1,5 @@
-package logdir
+// Package lonesegment lets commands read a segment that was renamed, or copied out of its log.
+package lonesegment
 
 import (
 	"fmt"
@@ -9,14 +10,13 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
-
-// This file lets commands read a segment that was renamed, or copied out of its log.
 
 // checkLone reads a whole segment, because a log ends silently where its last segment stops making sense: a writer may
 // be at work there. It returns a warning for such an end, and an error if a reader would omit valid batches.
@@ -63,7 +63,7 @@ func ShowAsLogs(a *app.App, args []string, check bool) error {
 			continue
 		}
 		// A glob such as orders-0/* names one log, also with the leftovers in its directory.
-		if IsLogFile(path) && slices.ContainsFunc(paths, func(other string) bool { return isLive(other) && filepath.Dir(other) == filepath.Dir(path) }) {
+		if ondisk.IsLogFile(path) && slices.ContainsFunc(paths, func(other string) bool { return isLive(other) && filepath.Dir(other) == filepath.Dir(path) }) {
 			continue
 		}
 		if err := showAsLog(a, path, check); err != nil {
@@ -94,7 +94,7 @@ func ShowSnapshotsAsLogs(a *app.App, args []string) error {
 
 func expandGlobs(a *app.App, args []string) (paths []string) {
 	for _, arg := range args {
-		if matches, _ := filepath.Glob(arg); len(matches) > 0 && !exists(a, arg) { // a malformed glob has no matches
+		if matches, _ := filepath.Glob(arg); len(matches) > 0 && !ondisk.Exists(a, arg) { // a malformed glob has no matches
 			paths = append(paths, matches...)
 		} else {
 			paths = append(paths, arg)
@@ -134,7 +134,7 @@ func WarnOfRenamed(a *app.App, dir string) {
 	entries, _ := a.FS.ReadDir(dir) // the open reports the error
 	for _, e := range entries {
 		_, cut := layout.CutOf(e.Name())
-		if _, named := storefs.BaseInName(e.Name()); named && strings.HasSuffix(e.Name(), layout.Log.Suffix()) && !cut && !IsLogFile(e.Name()) {
+		if _, named := storefs.BaseInName(e.Name()); named && strings.HasSuffix(e.Name(), layout.Log.Suffix()) && !cut && !ondisk.IsLogFile(e.Name()) {
 			a.Warnf("%s is not read, because its name is not that of a segment; name the file to read it", filepath.Join(dir, e.Name()))
 		}
 	}

@@ -1,4 +1,4 @@
-package logdir
+package preflight
 
 import (
 	"fmt"
@@ -8,6 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/brokerclient"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/operate/control"
 )
@@ -24,11 +27,11 @@ func throughServer(a *app.App, cmd *cobra.Command, args []string) error {
 	}
 	dir, path := args[0], ""
 	family := cmd.Parent().Name()
-	if paths, _ := expand(a, dir); len(paths) == 1 && family != "topics" { // the command reports an error
+	if paths, _ := selection.Expand(a, dir); len(paths) == 1 && family != "topics" { // the command reports an error
 		dir = paths[0]
 	}
-	switch t := TargetAt(a, dir); {
-	case At(a, dir) != nil:
+	switch t := logdir.TargetAt(a, dir); {
+	case logdir.At(a, dir) != nil:
 	case t.Home != nil && family == "offsets":
 		dir = t.Home.Path
 	case t.Home != nil && family != "topics":
@@ -48,7 +51,7 @@ func throughServer(a *app.App, cmd *cobra.Command, args []string) error {
 	if err := server.Check(cmd.Context()); err != nil { // a Kafka client would take a refusal for a broker that is down
 		return err
 	}
-	url := Through(a, "server.invalid", server.DialKafka) // no host has that name
+	url := brokerclient.Through(a, "server.invalid", server.DialKafka) // no host has that name
 	if path == "" {
 		a.ShowAs(url, dir)
 	} else {
@@ -76,26 +79,4 @@ func changes(cmd *cobra.Command) bool {
 		return cmd.Flag("abort").Changed
 	}
 	return cmd.Flag("yes") != nil || cmd.Flag("force") != nil
-}
-
-// IsServed reports whether "logtool serve" holds the directory.
-func (d *Dir) IsServed() bool {
-	server, err := control.Find(d.Path)
-	return server != nil || err != nil
-}
-
-// ServerOf is like Target.Server, but returns nil in a dry run, which only reads the files.
-func (g *Guard) ServerOf(t Target) (*control.Client, error) {
-	if g.DryRun {
-		return nil, nil
-	}
-	return t.Server()
-}
-
-// Server returns a client of the "logtool serve" that holds the log's directory, or nil if there is none.
-func (t Target) Server() (*control.Client, error) {
-	if t.Home == nil {
-		return nil, nil
-	}
-	return control.Find(t.Home.Path)
 }

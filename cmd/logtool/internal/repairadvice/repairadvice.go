@@ -1,15 +1,15 @@
-package logdir
+// Package repairadvice completes advice to run logtool repair, which gives up records unless it is told of their store.
+package repairadvice
 
 import (
 	"path/filepath"
 	"strings"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/store/backup"
 )
-
-// This file completes advice to run logtool repair, which gives up records unless it is told of their store.
 
 // OmittedStore returns the flag that a repair of the log or log directory at path needs to fetch from its store.
 // It returns "" if there is no store, if this run has the flag, or if a server does the repair.
@@ -17,7 +17,7 @@ func OmittedStore(a *app.App, path string) string {
 	if !backup.HasShipped(a.FS, path) {
 		path = filepath.Join(path, "..")
 	}
-	if a.Remote != nil || !backup.HasShipped(a.FS, path) || HeldByWriter(a.FS, path) {
+	if a.Remote != nil || !backup.HasShipped(a.FS, path) || ondisk.HeldByWriter(a.FS, path) {
 		return ""
 	}
 	if urls := backup.ShippedTo(a.FS, path); len(urls) == 1 {

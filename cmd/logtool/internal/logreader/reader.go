@@ -1,4 +1,5 @@
-package logdir
+// Package logreader reads a log in the same way whether it is in files or on a broker.
+package logreader
 
 import (
 	"context"
@@ -7,6 +8,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/record"
 )
@@ -26,11 +28,11 @@ type Reader interface {
 }
 
 // OpenReader is OpenTarget for a log that may be on a broker. The caller closes the result.
-func OpenReader(a *app.App, t Target) (Reader, error) {
+func OpenReader(a *app.App, t logdir.Target) (Reader, error) {
 	if t.Broker != nil {
 		return BrokerReader(a, t.Broker), t.Broker.Err
 	}
-	return OpenTarget(a, t)
+	return logdir.OpenTarget(a, t)
 }
 
 // BrokerReader returns the Reader of a partition that has been refreshed.

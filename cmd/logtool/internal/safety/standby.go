@@ -1,17 +1,18 @@
-package logdir
+package safety
 
 import (
 	"context"
 	"fmt"
 	"path/filepath"
 
-	"github.com/spf13/cobra"
-
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/operate/control"
 	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/remote"
 )
 
 // This file decides what commands may do to a standby's copy, and to the directory of a writer that has standbys.
@@ -29,7 +30,7 @@ func RefuseUnfinished(a *app.App, path string) error {
 			return app.Hint(fmt.Errorf("%s is a standby's copy, which can only be read", dir),
 				"the writer's directory or kafka:// address; if the writer and the store are lost, logtool promote "+typed.ShellWord(dir))
 		}
-		if exists(a, filepath.Join(dir, layout.RestoringName)) {
+		if ondisk.Exists(a, filepath.Join(dir, layout.RestoringName)) {
 			return app.Hint(fmt.Errorf("the restore into %s has not finished, or it is a standby's copy that is not complete", dir),
 				"for a standby, use the writer's kafka:// address or the store's URL, or serve it with --standby; "+
 					"otherwise run the restore again, which continues where it stopped")
@@ -49,28 +50,8 @@ func CheckReadable(a *app.App, path string) error {
 	return RefuseUnfinished(a, path)
 }
 
-// checkRole checks a path that names logs.
-func checkRole(a *app.App, cmd *cobra.Command, path string) error {
-	switch {
-	case cmd.Flag("restore") != nil, cmd.Name() == "promote": // they finish a restore or a copy
-		return nil
-	case !changes(cmd) && (TakesBrokers(cmd) || takesLoneSegments(cmd) || cmd.Name() == "dump" || cmd.Parent().Name() == "offsets"):
-		return CheckReadable(a, path)
-	}
-	matches, _ := expand(a, path) // the command reports an error
-	for _, path := range append(matches, path) {
-		if err := RefuseUnfinished(a, path); err != nil {
-			return err
-		}
-	}
-	if changes(cmd) {
-		warnIfReplaceable(a, path)
-	}
-	return nil
-}
-
-// warnIfReplaceable warns of a change to a stopped writer. Only its store could say whether it has been replaced.
-func warnIfReplaceable(a *app.App, path string) {
+// WarnIfReplaceable warns of a change to a stopped writer. Only its store could say whether it has been replaced.
+func WarnIfReplaceable(a *app.App, path string) {
 	for _, dir := range withParent(a, path) {
 		if at, _ := backup.ReadPosition(a.FS, dir); !at.Replaceable { // the open reports an error
 			continue
@@ -88,10 +69,10 @@ func ChangeFile(ctx context.Context, a *app.App, path string, change func() erro
 	if err := RefuseUnfinished(a, path); err != nil {
 		return err
 	}
-	warnIfReplaceable(a, path)
+	WarnIfReplaceable(a, path)
 	var server *control.Client
 	for _, dir := range withParent(a, path) {
-		if server == nil && exists(a, filepath.Join(dir, layout.SyncedName)) {
+		if server == nil && ondisk.Exists(a, filepath.Join(dir, layout.SyncedName)) {
 			var err error
 			if server, err = control.Find(dir); err != nil {
 				return err
@@ -108,4 +89,22 @@ func ChangeFile(ctx context.Context, a *app.App, path string, change func() erro
 		return err
 	}
 	return server.AwaitFile(ctx, filepath.Base(path))
+}
+
+// RefuseBackup returns an error if path is the directory of a store.
+func RefuseBackup(a *app.App, path string) error {
+	has := func(name string) bool { return ondisk.Exists(a, filepath.Join(path, name)) }
+	// A copy of a bucket has no lock file. No partition has the name of its directories.
+	copied := func() bool {
+		return has("snapshots") && (has("entries") || has("packs") || has("segments")) && logdir.At(a, path) == nil
+	}
+	if !has(layout.StoreLockName) && !has(layout.BackupLockName) && !has(layout.BackupManifestName) && !copied() {
+		return nil
+	}
+	store, err := remote.NewDirectory(path, a.FS)
+	if err != nil {
+		return err
+	}
+	return app.Hint(fmt.Errorf("%s is a backup, not a log directory; its URL is %s", path, store),
+		fmt.Sprintf("logtool restore %s --dry-run, or logtool verify %[1]s", typed.ShellWord(store.String())))
 }

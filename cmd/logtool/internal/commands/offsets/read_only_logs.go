@@ -1,4 +1,4 @@
-package logdir
+package offsets
 
 import (
 	"errors"
@@ -9,6 +9,8 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -16,13 +18,13 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 )
 
-// ReadOnlyLogs opens the logs of a directory read-only, on demand.
-type ReadOnlyLogs struct {
+// readOnlyLogs opens the logs of a directory read-only, on demand.
+type readOnlyLogs struct {
 	// OnlyInternal says that losses in other than the internal topics do not concern the command.
 	OnlyInternal bool
 
 	app     *app.App
-	targets map[offsetslog.TopicPartition]Target
+	targets map[offsetslog.TopicPartition]logdir.Target
 	open    map[offsetslog.TopicPartition]openedLog
 	missing func() []layout.Dir // of the targets' log directories
 }
@@ -34,19 +36,19 @@ type openedLog struct {
 	err error
 }
 
-// NewReadOnlyLogs returns the logs of these partitions, and opens none of them yet.
-func NewReadOnlyLogs(a *app.App, targets map[offsetslog.TopicPartition]Target) *ReadOnlyLogs {
+// newReadOnlyLogs returns the logs of these partitions, and opens none of them yet.
+func newReadOnlyLogs(a *app.App, targets map[offsetslog.TopicPartition]logdir.Target) *readOnlyLogs {
 	missing := sync.OnceValue(func() (all []layout.Dir) {
-		for _, d := range (&Selection{Logs: slices.Collect(maps.Values(targets))}).Homes() {
+		for _, d := range (&selection.Selection{Logs: slices.Collect(maps.Values(targets))}).Homes() {
 			all = append(all, d.Missing()...)
 		}
 		return all
 	})
-	return &ReadOnlyLogs{app: a, targets: targets, missing: missing, open: map[offsetslog.TopicPartition]openedLog{}}
+	return &readOnlyLogs{app: a, targets: targets, missing: missing, open: map[offsetslog.TopicPartition]openedLog{}}
 }
 
 // Partition implements offsetslog.Logs. It detects a missing partition from the listing.
-func (l *ReadOnlyLogs) Partition(topic string, n int32) (*seglog.Log, error) {
+func (l *readOnlyLogs) Partition(topic string, n int32) (*seglog.Log, error) {
 	tp := offsetslog.TopicPartition{Topic: topic, Partition: n}
 	t, here := l.targets[tp]
 	concerns := !l.OnlyInternal || brokermeta.IsInternal(topic)
@@ -61,7 +63,7 @@ func (l *ReadOnlyLogs) Partition(topic string, n int32) (*seglog.Log, error) {
 	}
 	found, tried := l.open[tp]
 	if !tried {
-		found.log, found.err = openAside(l.app, t)
+		found.log, found.err = logdir.OpenAside(l.app, t)
 		if found.err == nil && concerns {
 			l.app.NoteLosses(t.Path, found.log)
 		} else if concerns && errors.Is(found.err, logfiles.ErrEmptied) {
@@ -73,7 +75,7 @@ func (l *ReadOnlyLogs) Partition(topic string, n int32) (*seglog.Log, error) {
 }
 
 // Incarnation lets the store hide the offsets of an earlier topic of the same name.
-func (l *ReadOnlyLogs) Incarnation(topic string, n int32) seglog.Incarnation {
+func (l *readOnlyLogs) Incarnation(topic string, n int32) seglog.Incarnation {
 	home := l.targets[offsetslog.TopicPartition{Topic: topic, Partition: n}].Home
 	if home == nil || home.Open() != nil {
 		return seglog.Incarnation{}
@@ -82,12 +84,12 @@ func (l *ReadOnlyLogs) Incarnation(topic string, n int32) seglog.Incarnation {
 }
 
 // RetentionGroups tells the store which offsets do not expire.
-func (l *ReadOnlyLogs) RetentionGroups(topic string) []string {
+func (l *readOnlyLogs) RetentionGroups(topic string) []string {
 	return l.targets[offsetslog.TopicPartition{Topic: topic}].RetentionGroups()
 }
 
 // Close closes the logs that were opened.
-func (l *ReadOnlyLogs) Close() error {
+func (l *readOnlyLogs) Close() error {
 	var errs []error
 	for _, found := range l.open {
 		if found.err == nil {

@@ -1,4 +1,4 @@
-package app
+package escaping
 
 import "math/bits"
 

@@ -1,4 +1,4 @@
-package logdir
+package safety
 
 import (
 	"slices"

@@ -1,4 +1,4 @@
-package logdir
+package offsets
 
 import (
 	"testing"
@@ -10,7 +10,7 @@ import (
 )
 
 func TestOffsetsOfMissingPartitionsCostNoLookAtTheDisk(t *testing.T) {
-	logs := NewReadOnlyLogs(app.New(app.System()), nil)
+	logs := newReadOnlyLogs(app.New(app.System()), nil)
 	require.Zero(t, testing.AllocsPerRun(10, func() {
 		if _, err := logs.Partition("gone", 7); err != seglog.ErrNoPartition {
 			t.Error(err)

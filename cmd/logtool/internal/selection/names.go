@@ -1,4 +1,4 @@
-package logdir
+package selection
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -18,21 +20,13 @@ import (
 
 // This file lists the names of topics, for suggestions and for completion.
 
-// topics returns the topic of each partition.
-func (d *Dir) topics() (names []string) {
-	for _, p := range d.Partitions {
-		names = append(names, p.Topic)
-	}
-	return slices.Compact(names)
-}
-
 // LocalPaths is ExpandAll for the arguments that are no URLs. It also leaves out the URLs that a list or a
 // server.properties contains, and the arguments that cannot be read.
 func LocalPaths(a *app.App, args []string) (paths []string) {
 	isURL := func(arg string) bool { return strings.Contains(arg, "://") }
 	for _, arg := range args {
 		if !isURL(arg) {
-			more, _ := expand(a, arg)
+			more, _ := Expand(a, arg)
 			paths = append(paths, slices.DeleteFunc(more, isURL)...)
 		}
 	}
@@ -42,9 +36,9 @@ func LocalPaths(a *app.App, args []string) (paths []string) {
 // LocalTopics returns the topics of the log directories and partitions among args. It only lists directories.
 func LocalTopics(a *app.App, args []string) (names []string) {
 	for _, path := range LocalPaths(a, args) {
-		if d := At(a, path); d != nil {
-			names = append(names, d.topics()...)
-		} else if t := TargetAt(a, path); t.Topic != "" && exists(a, path) {
+		if d := logdir.At(a, path); d != nil {
+			names = append(names, d.Topics()...)
+		} else if t := logdir.TargetAt(a, path); t.Topic != "" && ondisk.Exists(a, path) {
 			names = append(names, t.Topic)
 		}
 	}
@@ -71,8 +65,8 @@ func SuggestNearest(a *app.App, args []string, err error) error {
 func topicsOfRun(a *app.App) (names []string) {
 	if len(a.Connected) == 0 {
 		for _, path := range slices.Sorted(maps.Keys(a.LogDirs)) {
-			if d := listed(a, path); d != nil {
-				names = append(names, d.topics()...)
+			if d := logdir.Listed(a, path); d != nil {
+				names = append(names, d.Topics()...)
 			}
 		}
 		return names
@@ -94,17 +88,17 @@ func topicsOfRun(a *app.App) (names []string) {
 // nearestPath returns the topic or partition of a log directory that an absent path may mean, or "". A
 // partition's number is never corrected: another partition has other records.
 func nearestPath(a *app.App, path string) string {
-	d := At(a, filepath.Dir(path))
+	d := logdir.At(a, filepath.Dir(path))
 	if d == nil {
 		return ""
 	}
 	name := filepath.Base(path)
 	if p, err := layout.ParseDir(name); err == nil {
-		p.Topic = app.Nearest(p.Topic, d.topics())
+		p.Topic = app.Nearest(p.Topic, d.Topics())
 		if slices.Contains(d.Partitions, p) {
 			return filepath.Join(filepath.Dir(path), filepath.Base(d.PartitionPath(p)))
 		}
-	} else if topic := app.Nearest(name, d.topics()); topic != "" {
+	} else if topic := app.Nearest(name, d.Topics()); topic != "" {
 		return filepath.Join(filepath.Dir(path), topic)
 	}
 	return ""

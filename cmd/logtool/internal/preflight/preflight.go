@@ -1,8 +1,8 @@
-package logdir
+// Package preflight checks a command's arguments before it runs. It mounts the stores that they name, and sends a
+// change to the server that holds its directory.
+package preflight
 
 import (
-	"fmt"
-	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/lonesegment"
+	"github.com/seglog/seglog/cmd/logtool/internal/safety"
+	"github.com/seglog/seglog/cmd/logtool/internal/selection"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
-	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/cluster/kafka"
-	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/remote"
 )
 
 // The names that usage lines give to files and directories, and to directories that hold logs.
@@ -95,7 +95,7 @@ func CheckPaths(a *app.App, cmd *cobra.Command, args []string) (err error) {
 		if !logsName.MatchString(name) {
 			continue
 		}
-		if err := RefuseBackup(a, arg); err != nil {
+		if err := safety.RefuseBackup(a, arg); err != nil {
 			return err
 		}
 		if err := checkRole(a, cmd, arg); err != nil {
@@ -103,7 +103,7 @@ func CheckPaths(a *app.App, cmd *cobra.Command, args []string) (err error) {
 		}
 	}
 	if takesLoneSegments(cmd) {
-		if err := ShowAsLogs(a, args, cmd.Name() != "recover" && cmd.Name() != "report"); err != nil {
+		if err := lonesegment.ShowAsLogs(a, args, cmd.Name() != "recover" && cmd.Name() != "report"); err != nil {
 			return err
 		}
 	}
@@ -132,25 +132,22 @@ func isURLOn(fsys vfs.FS, arg string) bool {
 	return err != nil
 }
 
-// RefuseBackup returns an error if path is the directory of a store.
-func RefuseBackup(a *app.App, path string) error {
-	has := func(name string) bool { return exists(a, filepath.Join(path, name)) }
-	// A copy of a bucket has no lock file. No partition has the name of its directories.
-	copied := func() bool {
-		return has("snapshots") && (has("entries") || has("packs") || has("segments")) && At(a, path) == nil
-	}
-	if !has(layout.StoreLockName) && !has(layout.BackupLockName) && !has(layout.BackupManifestName) && !copied() {
+// checkRole checks a path that names logs.
+func checkRole(a *app.App, cmd *cobra.Command, path string) error {
+	switch {
+	case cmd.Flag("restore") != nil, cmd.Name() == "promote": // they finish a restore or a copy
 		return nil
+	case !changes(cmd) && (TakesBrokers(cmd) || takesLoneSegments(cmd) || cmd.Name() == "dump" || cmd.Parent().Name() == "offsets"):
+		return safety.CheckReadable(a, path)
 	}
-	store, err := remote.NewDirectory(path, a.FS)
-	if err != nil {
-		return err
+	matches, _ := selection.Expand(a, path) // the command reports an error
+	for _, path := range append(matches, path) {
+		if err := safety.RefuseUnfinished(a, path); err != nil {
+			return err
+		}
 	}
-	return app.Hint(fmt.Errorf("%s is a backup, not a log directory; its URL is %s", path, store),
-		fmt.Sprintf("logtool restore %s --dry-run, or logtool verify %[1]s", typed.ShellWord(store.String())))
-}
-
-func exists(a *app.App, path string) bool {
-	_, err := a.FS.Stat(path)
-	return err == nil
+	if changes(cmd) {
+		safety.WarnIfReplaceable(a, path)
+	}
+	return nil
 }

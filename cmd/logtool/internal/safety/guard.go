@@ -1,7 +1,7 @@
-package logdir
+// Package safety refuses the changes that would harm a log directory, a standby's copy or a backup.
+package safety
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -12,9 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/ondisk"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/operate/control"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -70,15 +73,12 @@ func (g *Guard) Refuse(a *app.App, reason, try string) error {
 }
 
 // Forces reports whether --force names t.
-func (g *Guard) Forces(t Target) bool {
+func (g *Guard) Forces(t logdir.Target) bool {
 	return slices.Contains(g.force, t.Topic) || slices.Contains(g.force, t.ForceName())
 }
 
-// ForceName is the argument of --force for t: its topic, or else the name of its directory.
-func (t Target) ForceName() string { return cmp.Or(t.Topic, filepath.Base(t.Path)) }
-
 // UnlessForced refuses to change t for the given reason, unless --force names its topic.
-func (g *Guard) UnlessForced(t Target, reason string) error {
+func (g *Guard) UnlessForced(t logdir.Target, reason string) error {
 	if g.Forces(t) {
 		return nil
 	}
@@ -86,7 +86,7 @@ func (g *Guard) UnlessForced(t Target, reason string) error {
 }
 
 // CheckRaft refuses to remove records from a log of a raft store, unless --force names it.
-func (g *Guard) CheckRaft(a *app.App, t Target, advice string) error {
+func (g *Guard) CheckRaft(a *app.App, t logdir.Target, advice string) error {
 	if !layout.IsRaftLog(t.Name()) || g.Forces(t) {
 		return nil
 	}
@@ -94,7 +94,7 @@ func (g *Guard) CheckRaft(a *app.App, t Target, advice string) error {
 }
 
 // CheckInternal refuses changes to Kafka's internal topics.
-func (g *Guard) CheckInternal(t Target) error {
+func (g *Guard) CheckInternal(t logdir.Target) error {
 	if !t.Internal() {
 		return nil
 	}
@@ -109,7 +109,7 @@ func (g *Guard) CheckInternal(t Target) error {
 }
 
 // CheckCompacted refuses to compact a topic whose cleanup policy does not include compact.
-func (g *Guard) CheckCompacted(t Target) error {
+func (g *Guard) CheckCompacted(t logdir.Target) error {
 	const loses = "compaction would leave only the last record of each key"
 	switch s := t.Settings(); {
 	case t.Home == nil:
@@ -126,15 +126,6 @@ func (g *Guard) CheckCompacted(t Target) error {
 	return nil
 }
 
-// OtherReplicas returns the other nodes that host this partition according to the cluster metadata.
-func (t Target) OtherReplicas() []int32 {
-	if t.Home == nil {
-		return nil
-	}
-	cluster, _ := t.Home.Cluster()
-	return cluster.OtherReplicas(t.Topic, t.Partition)
-}
-
 // NodesText formats node IDs as "node 1" or "nodes 1, 2".
 func NodesText(nodes []int32) string {
 	list := strings.ReplaceAll(strings.Trim(fmt.Sprint(nodes), "[]"), " ", ", ")
@@ -145,7 +136,7 @@ func NodesText(nodes []int32) string {
 }
 
 // CheckReplicas refuses to append to one of several replicas.
-func (g *Guard) CheckReplicas(t Target) error {
+func (g *Guard) CheckReplicas(t logdir.Target) error {
 	if t.Home == nil {
 		return nil
 	}
@@ -168,7 +159,7 @@ func (g *Guard) CheckReplicas(t Target) error {
 
 // checkUser refuses to run as a user who would create files that the broker cannot write. Root is
 // allowed, because it can chown new files to the directory's owner.
-func (g *Guard) checkUser(t Target) error {
+func (g *Guard) checkUser(t logdir.Target) error {
 	if t.Home == nil || !t.Home.BelongsToBroker() {
 		return nil
 	}
@@ -186,11 +177,11 @@ func (g *Guard) checkUser(t Target) error {
 
 // CheckEnd refuses a broker's log that ends below its recovery point. Opening it for writing would
 // reuse offsets and erase the evidence of the loss.
-func (g *Guard) CheckEnd(t Target) error {
-	if t.Home == nil || !t.Home.BelongsToBroker() || t.Home.Has(filepath.Join(t.Name(), layout.UntouchedName)) || HeldByWriter(t.Home.App.FS, t.Path) {
+func (g *Guard) CheckEnd(t logdir.Target) error {
+	if t.Home == nil || !t.Home.BelongsToBroker() || t.Home.Has(filepath.Join(t.Name(), layout.UntouchedName)) || ondisk.HeldByWriter(t.Home.App.FS, t.Path) {
 		return nil
 	}
-	log, err := OpenTarget(t.Home.App, t)
+	log, err := logdir.OpenTarget(t.Home.App, t)
 	if err != nil {
 		return nil // the command's own open reports the error
 	}
@@ -203,7 +194,7 @@ func (g *Guard) CheckEnd(t Target) error {
 }
 
 // Allow runs the given checks and checkUser on all logs, before any log is changed.
-func (g *Guard) Allow(logs []Target, more ...func(Target) error) error {
+func (g *Guard) Allow(logs []logdir.Target, more ...func(logdir.Target) error) error {
 	for _, check := range append(more, g.checkUser) {
 		for _, t := range logs {
 			if err := check(t); err != nil {
@@ -212,4 +203,32 @@ func (g *Guard) Allow(logs []Target, more ...func(Target) error) error {
 		}
 	}
 	return nil
+}
+
+// ServerOf is like Target.Server, but returns nil in a dry run, which only reads the files.
+func (g *Guard) ServerOf(t logdir.Target) (*control.Client, error) {
+	if g.DryRun {
+		return nil, nil
+	}
+	return t.Server()
+}
+
+// CheckRecovery refuses a change that would keep the broker from starting. A change to one log removes the
+// clean shutdown marker of its whole directory, so every partition counts. Commands that open the whole
+// directory need no such check, because they write the marker again.
+func (g *Guard) CheckRecovery(t logdir.Target) error {
+	if t.Home == nil || !t.Home.Has(layout.CleanShutdownName) || len(t.Home.Overflows()) == 0 {
+		return nil
+	}
+	first := t.Home.Overflows()[0]
+	return g.Refuse(t.Home.App, fmt.Sprintf("the broker would not start afterwards: it would have to recover %s of %s, and %s",
+		first.Segment, first.Partition, first.Cause), first.Fix)
+}
+
+// CheckSettings refuses a change that depends on the topic's settings, if those cannot be read.
+func (g *Guard) CheckSettings(t logdir.Target) error {
+	if t.Home == nil {
+		return nil
+	}
+	return t.Home.SettingsErr()
 }
