@@ -112,7 +112,9 @@ func TestADirectoryGoesToSeglogAndBack(t *testing.T) {
 		broker.Stop()
 		r.seglog(true)
 		r.seglog(true) // and once more: what it left is as clean for itself
-		if round == 1 {
+		if round == 0 {
+			r.killAfterADeletion("trimmed")
+		} else {
 			r.powerCutWithAJournal("plain")
 		}
 		r.startOverResumePoints("plain")

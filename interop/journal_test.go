@@ -12,6 +12,37 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 )
 
+// kill closes d, and leaves its directory as it was before.
+func (r *roundTrip) kill(d *seglog.Dir) {
+	t, dir := r.t, r.broker.LogDir
+	require.NoError(t, os.CopyFS(dir+".cut", os.DirFS(dir)))
+	require.NoError(t, d.Close())
+	require.NoError(t, os.RemoveAll(dir))
+	require.NoError(t, os.Rename(dir+".cut", dir))
+}
+
+// deleteTwo deletes the first two records of a topic.
+func (r *roundTrip) deleteTwo(d *seglog.Dir, topic string) {
+	l, err := d.Partition(topic, 0)
+	require.NoError(r.t, err)
+	r.start[topic] += 2
+	require.NoError(r.t, l.DeleteBefore(r.start[topic]))
+}
+
+// killAfterADeletion leaves the stopped broker's directory without a journal, and with a log start that
+// only logtool replay brings into Kafka's checkpoint.
+func (r *roundTrip) killAfterADeletion(topic string) {
+	t, dir := r.t, r.broker.LogDir
+	d, err := seglog.OpenDir(dir, seglog.DirOptions{ManualMaintenance: true})
+	require.NoError(t, err)
+	r.deleteTwo(d, topic)
+	r.kill(d)
+
+	replayed := BuildLogtool(t).Run(dir, "replay", ".")
+	require.Zero(t, replayed.Exit, replayed.Stderr)
+	require.Contains(t, replayed.Stdout, "there is no journal")
+}
+
 // powerCutWithAJournal leaves the stopped broker's directory as a power cut can: only the journal
 // has the newest records of a topic. The broker must refuse it until logtool replay has run.
 func (r *roundTrip) powerCutWithAJournal(topic string) {
@@ -30,10 +61,8 @@ func (r *roundTrip) powerCutWithAJournal(topic string) {
 			synced = segments[len(segments)-1]
 		}
 	}
-	require.NoError(t, os.CopyFS(dir+".cut", os.DirFS(dir)))
-	require.NoError(t, d.Close())
-	require.NoError(t, os.RemoveAll(dir))
-	require.NoError(t, os.Rename(dir+".cut", dir))
+	r.deleteTwo(d, "trimmed")
+	r.kill(d)
 	require.NoError(t, os.Truncate(filepath.Join(dir, topic+"-0", layout.LogName(synced.BaseOffset)), synced.Size+20))
 
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)

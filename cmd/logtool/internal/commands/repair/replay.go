@@ -25,11 +25,12 @@ func newReplayCommand(a *app.App) *cobra.Command {
 		Short: "restore records from the journal after a crash",
 		Long: `Restore the records that exist only in the journal to their partitions, and remove the
 journal. A log directory has a journal after a crash that came while its partitions shared
-their syncs. The command also completes a truncation that a crash has interrupted.
+their syncs. The command also completes a truncation that a crash has interrupted, and writes
+the start of each log to Kafka's checkpoint, so that a broker serves no deleted records.
 
-seglog does this automatically when it opens the directory for writing, and its readers find
-the records without it. Run it before you start a Kafka broker on the directory or copy a
-partition. It is safe to interrupt and repeat. The directory must not be in use.
+seglog itself needs none of this. After every crash, with or without a journal, run the command
+before you start a Kafka broker on the directory or copy a partition. It is safe to interrupt
+and repeat. The directory must not be in use.
 
 If a partition is known to be missing, nothing is changed without --yes: the journal may have
 the only copy of its newest records.`,
@@ -37,8 +38,8 @@ the only copy of its newest records.`,
 		GroupID:           app.GroupCheck,
 		Args:              app.OneArg("LOG_DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations: app.ExitStatus("0 done, or there is no journal, 1 could not read or write, or a partition is missing,\n" +
-			"2 usage, 3 records are lost because a broker started before the replay, 5 locked by\nanother process."),
+		Annotations: app.ExitStatus("0 done, or there is nothing to do, 1 could not read or write, 2 usage, 3 a partition\n" +
+			"is missing or unreadable, or has lost records because a broker started before the replay,\n5 locked by another process."),
 		RunE: func(_ *cobra.Command, args []string) error { return opts.run(args[0]) },
 	}
 	opts.AddConfirmFlags(cmd, "remove the journal even if a partition is missing")
@@ -50,6 +51,7 @@ type replayOptions struct {
 	safety.Guard
 
 	hadTruncation bool
+	starts        []logStart // those that the checkpoint had wrong
 }
 
 func (o *replayOptions) run(dir string) error {
@@ -63,9 +65,6 @@ func (o *replayOptions) run(dir string) error {
 	if !journal.HasFile(o.app.FS, dir) {
 		logdir.WarnIfIncomplete(o.app, dir)
 		logdir.CoverTopics(o.app, dir)
-		if !journal.Exists(o.app.FS, dir) {
-			return o.print(false, nil)
-		}
 	} else if missing := home.MissingText(); missing != "" {
 		missing += "; a replay discards what the journal has of them"
 		if !o.Yes && !o.DryRun {
@@ -73,11 +72,22 @@ func (o *replayOptions) run(dir string) error {
 		}
 		o.app.Incomplete("%s", missing)
 	}
-	lock, err := o.app.FS.Lock(filepath.Join(dir, layout.LockFileName), vfs.Exclusive)
-	if err != nil {
-		return err
+	found := journal.Exists(o.app.FS, dir)
+	if found || !o.DryRun {
+		lock, err := o.app.FS.Lock(filepath.Join(dir, layout.LockFileName), vfs.Exclusive)
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
 	}
-	defer lock.Close()
+	defer home.Close() // it is only read
+	if !found {
+		o.starts, err = o.checkpointStarts(home)
+		if err != nil {
+			return err
+		}
+		return o.print(false, nil)
+	}
 	logs, err := journal.Replay(o.app.FS, dir, o.DryRun)
 	if err == nil && o.Yes && !o.DryRun && !slices.ContainsFunc(logs, func(l journal.Replayed) bool { return l.Err != nil }) {
 		err = journal.Discard(o.app.FS, dir)
@@ -85,6 +95,7 @@ func (o *replayOptions) run(dir string) error {
 	if err != nil {
 		return err
 	}
+	o.starts, err = o.checkpointStarts(home)
 	var restored []journal.Replayed
 	for _, l := range logs {
 		switch {
@@ -143,9 +154,23 @@ func (o *replayOptions) print(found bool, restored []journal.Replayed) error {
 				obj.Element(func() { obj.Text("partition", filepath.Base(l.Dir)).Int("appends", l.Writes).Int("bytes", l.Bytes) })
 			}
 		})
+		obj.Array("log_starts", func() {
+			for _, s := range o.starts {
+				obj.Element(func() { obj.Text("partition", s.partition).Int("offset", s.offset) })
+			}
+		})
 		return out.Emit(obj.Flag("dry_run", o.DryRun))
 	}
-	if !found && o.hadTruncation {
+	if len(o.starts) > 0 {
+		verb := "wrote"
+		if o.DryRun {
+			verb = "would write"
+		}
+		if err := out.Linef("%s the start of %s to Kafka's checkpoint", verb, app.Plural(int64(len(o.starts)), "partition", "partitions")); err != nil {
+			return err
+		}
+	}
+	if !found && (o.hadTruncation || len(o.starts) > 0) {
 		return out.Linef("there is no journal")
 	}
 	if !found {
