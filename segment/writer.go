@@ -47,6 +47,7 @@ type logWriter struct {
 	last    int   // index in memory of the last set's first length field, or -1
 
 	written int64  // bytes written since the file was opened
+	latest  int64  // the size of the last set
 	wait    int64  // do not preallocate until w.written reaches this value
 	fault   error  // once set, the mapping is not accessed and the file is not truncated
 	fence   uint32 // see store
@@ -92,6 +93,7 @@ func (w *logWriter) write(f vfs.File, b []byte, pos, synced, ahead int64, journa
 	if useMapping && end > w.warm {
 		w.warmUp(f, pos, end, end-synced, preallocThreshold(ahead), journaled)
 	}
+	w.latest = end - pos
 	if useMapping && w.storeIsFaster(pos, end, synced) {
 		err := w.store(f, b, int(pos-w.start))
 		if err == nil || !errors.Is(err, errFault) {
@@ -188,8 +190,8 @@ func (w *logWriter) warmUp(f vfs.File, pos, end, unsynced, piece int64, journale
 	switch {
 	case unsynced > muchUnsynced && piece == warmPiece:
 		piece, unit = largePiece, largePiece
-	case unsynced <= piece && size > piece/4, journaled && size >= smallPage:
-		return // writing zeros first would write every byte twice
+	case unsynced <= piece && max(size, w.latest) > piece/4, journaled && size >= smallPage:
+		return // writing zeros first would write every byte twice, also if large sets alternate with markers
 	case unsynced <= piece && !journaled:
 		unit = min(piece, smallPage)
 	}

@@ -218,6 +218,23 @@ func TestPageSizedSetsBypassMmapOnlyWhenSynced(t *testing.T) {
 	}
 }
 
+// That is how a producer of transactions writes.
+func TestSmallSetsBetweenLargeSyncedOnesGetNoZeros(t *testing.T) {
+	fsys := faultfs.New(crashfs.New(crashfs.Options{}))
+	s, err := segment.Create(".", 0, options(segment.Options{FS: fsys, AheadBytes: 1 << 20}))
+	require.NoError(t, err)
+	defer s.Retire()
+	largest := zeroWrites(t, s, fsys, nil)
+	for range 10 {
+		for _, records := range []int64{1000, 1} {
+			require.NoError(t, s.Append(set(t, 1, span(s.NextOffset(), s.NextOffset()+records-1)...)))
+			require.NoError(t, s.Sync())
+		}
+	}
+	require.NotZero(t, preallocatedBytes(t, s, fsys))
+	require.Zero(t, *largest)
+}
+
 func TestFirstPreallocationIsSixteenSetsUpToAheadBytes(t *testing.T) {
 	for _, allowed := range []int64{1 << 20, 128 << 10} {
 		fsys := crashfs.New(crashfs.Options{})
