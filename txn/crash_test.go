@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
+	"github.com/seglog/seglog/offsetslog"
 )
 
 type fate int
@@ -146,6 +147,37 @@ func TestATransactionSyncsOnlyTheJournal(t *testing.T) {
 func TestTransactionsAreWholeAfterEveryCrash(t *testing.T) {
 	requireWholeAfterEveryCrash(t, newNode(t, manual), 3)
 	requireWholeAfterEveryCrash(t, newNode(t, manual, withJournal), 1)
+	requireWholeAfterEveryCrash(t, withSyncedOffsets(newNode(t, manual)), 1)
+}
+
+// withSyncedOffsets gives a node a store that waits for the disk, as the default one does.
+func withSyncedOffsets(n *node) *node {
+	require.NoError(n.t, errors.Join(n.Close(), n.store.Close()))
+	store, err := offsetslog.Open(n.dir, offsetslog.Options{Partitions: 1, RetentionCheckInterval: -1})
+	require.NoError(n.t, err)
+	n.Coordinator, err = Open(n.dir, store, manual)
+	require.NoError(n.t, err)
+	return n
+}
+
+func TestRecordsAreSyncedBesideTheOffsets(t *testing.T) {
+	n := withSyncedOffsets(newNode(t, manual))
+	p := n.producer("p")
+	tx := n.begin(p, "first", a0)
+	require.NoError(t, tx.SendOffsets(ctx, "g", nil, at(7)))
+	require.EqualValues(t, 1, n.log(a0).Offsets().Durable)
+	require.NoError(t, tx.Commit(ctx))
+
+	tx = n.begin(p, "lost", a0)
+	n.disk.FailAndForget(logtest.Calls{Kind: logtest.Sync, Name: "data/a-0/*.log", Nth: 1}, syscall.EIO)
+	require.NoError(t, tx.SendOffsets(ctx, "g", nil, at(8)))
+	require.Equal(t, 1, n.disk.Failed())
+	err := tx.Commit(ctx)
+	require.ErrorIs(t, err, ErrNotDurable)
+	require.ErrorIs(t, err, syscall.EIO)
+	n.kill()
+	require.Equal(t, []string{"first"}, n.read(a0))
+	require.EqualValues(t, 7, n.offset("g").Offset)
 }
 
 func requireWholeAfterEveryCrash(t *testing.T, n *node, states int) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -60,6 +61,18 @@ func (p positions) order() (err error) {
 		err = errors.Join(err, log.Hooks().OrderShipment(end))
 	}
 	return err
+}
+
+// whileSyncing runs a write to the store of offsets, which waits for a sync of its own. Meanwhile it syncs what e has
+// written, so that the next step need not wait for that. That step syncs again, and reports an error.
+func (c *Coordinator) whileSyncing(e *entry, write func()) {
+	if len(e.written) > 0 && c.opts.Sync != never && c.store != nil && c.store.Options().Sync != never {
+		var syncing sync.WaitGroup
+		defer syncing.Wait()
+		written := maps.Clone(e.written)
+		syncing.Go(func() { _ = written.sync() })
+	}
+	write()
 }
 
 func syncTo(log *seglog.Log, end int64) error {

@@ -131,7 +131,12 @@ func (c *Coordinator) writeMarkers(e *entry) (failed error) {
 			if offsets != (tp.Topic == offsetslog.Topic) || e.marked[tp] {
 				continue
 			}
-			err := c.mark(e, tp, m)
+			var err error
+			if offsets {
+				c.whileSyncing(e, func() { err = c.mark(e, tp, m) })
+			} else {
+				err = c.mark(e, tp, m)
+			}
 			e.marked[tp] = err == nil
 			if err != nil {
 				failed = errors.Join(failed, fmt.Errorf("marker for %s: %w", tp, err))

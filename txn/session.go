@@ -289,8 +289,11 @@ func (c coordinatorHooks) CommitOffsets(ctx context.Context, s Session, group st
 		}
 		ctx, release := c.remote.Bound(context.WithoutCancel(ctx))
 		defer release()
-		err := c.store.Hooks().CommitTransactional(ctx, offsetslog.TransactionalCommitRequest{
-			Group: group, Member: member, Offsets: offsets, Producer: offsetslog.Producer{ID: s.ProducerID, Epoch: s.Epoch},
+		var err error
+		c.whileSyncing(e, func() {
+			err = c.store.Hooks().CommitTransactional(ctx, offsetslog.TransactionalCommitRequest{
+				Group: group, Member: member, Offsets: offsets, Producer: offsetslog.Producer{ID: s.ProducerID, Epoch: s.Epoch},
+			})
 		})
 		// The store may be one that does not sync. The input must reach the disk too: an
 		// offset above the end of its log would skip the records that come after a power cut.
