@@ -20,9 +20,13 @@ type segmentWriter struct {
 	source  string     // the path of the file that is replaced, or ""
 	out     *segment.Segment
 	bytes   int64            // upper bound on the size of out
+	set     []byte           // the batches that follow those in out
 	bases   []int64          // base offsets of the segments so far
 	aborted []txnindex.Entry // index entries for the batches so far, not yet written
 }
+
+// setBytes is how many bytes of small batches share a write.
+const setBytes = 256 << 10
 
 // fs returns the file system for the new files, which get the permissions of their source.
 func (w *segmentWriter) fs() vfs.FS {
@@ -60,12 +64,28 @@ func (w *segmentWriter) add(b record.Batch, first int64) error {
 	if err != nil {
 		return err
 	}
-	if !w.out.Fits(b.LastOffset()) || size+int64(b.Size()) > segment.MaxBytes || w.out.IndexesFull() {
+	if !w.out.Fits(b.LastOffset()) || size+int64(len(w.set)+b.Size()) > segment.MaxBytes || w.out.IndexesFull() {
 		if err := w.begin(first, w.bytes); err != nil {
 			return err
 		}
 	}
-	return w.out.Append(logfiles.SetOf(b))
+	if len(w.set) == 0 && b.Size() >= setBytes/4 {
+		return w.out.Append(logfiles.SetOf(b))
+	}
+	w.set = append(w.set, b.Bytes()...)
+	if len(w.set) < setBytes {
+		return nil
+	}
+	return w.flush()
+}
+
+func (w *segmentWriter) flush() error {
+	set := w.set
+	if len(set) == 0 {
+		return nil
+	}
+	w.set = set[:0]
+	return w.out.Append(segment.Set{Bytes: set})
 }
 
 // end seals and fsyncs the current segment, and writes its transaction index.
@@ -73,6 +93,9 @@ func (w *segmentWriter) end() error {
 	s := w.out
 	if s == nil {
 		return nil
+	}
+	if err := w.flush(); err != nil {
+		return err
 	}
 	w.out = nil
 	next := s.NextOffset()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/server"
@@ -378,4 +379,68 @@ func TestTheStateTopicOfADirectoryIsCompacted(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 1, positions.records)
 	require.Equal(t, fmt.Sprint(compactAfter+2), positions.stored[":directory/orders/0"].Revision)
+}
+
+// singlesTo returns a copier of 1,000 batches of one record, which are `step` apart. The batch at offset 700 has `odd` as
+// its value, compressed.
+func singlesTo(t *testing.T, target seglog.DirOptions, step time.Duration, odd []byte) (_ *Copier, copied func() *seglog.Log) {
+	log, err := seglog.Open(t.TempDir(), seglog.Options{Sync: seglog.SyncNever})
+	require.NoError(t, err)
+	t.Cleanup(func() { log.Close() })
+	for i := range int64(1000) {
+		opts, r := record.BuilderOptions{}, seglog.Record{Timestamp: hour(0).UnixMilli() + i*step.Milliseconds(), Value: []byte("v")}
+		if i == 700 {
+			opts.Codec, r.Value = record.Zstd, odd
+		}
+		b := record.NewBuilder(opts)
+		require.NoError(t, b.Append(r))
+		encoded, err := b.Build()
+		require.NoError(t, err)
+		_, err = log.AppendBatch(encoded, nil)
+		require.NoError(t, err)
+	}
+	target.ManualMaintenance, target.Log.AheadBytes, target.Log.SegmentIndexBytes = true, -1, 4096
+	open := func() (*seglog.Dir, error) { return seglog.OpenDir("data", target) }
+	return New(oneLog{log: Local{Log: log, Sync: true}}, ToDir(open), Options{NoGroups: true}), func() *seglog.Log {
+		dir, err := open()
+		require.NoError(t, err)
+		t.Cleanup(func() { dir.Close() })
+		copied, err := dir.Partition("orders", 0)
+		require.NoError(t, err)
+		return copied
+	}
+}
+
+func TestSmallBatchesShareAWrite(t *testing.T) {
+	disk, writes := logtest.NewDisk(logtest.DiskOptions{}), 0
+	disk.OnOp(func(op logtest.Op) {
+		if op.Kind == logtest.Write && strings.HasSuffix(op.Name, ".log") {
+			writes++
+		}
+	})
+	c, copied := singlesTo(t, seglog.DirOptions{FS: disk.FS()}, time.Millisecond, nil)
+	require.NoError(t, c.Run(t.Context()))
+	disk.OnOp(nil)
+	require.Less(t, writes, 10)
+	n, err := copied().Count(t.Context(), 0, nil)
+	require.NoError(t, err)
+	require.EqualValues(t, 1000, n)
+}
+
+func TestACopyOfSmallBatchesReachesTheOneThatIsRefused(t *testing.T) {
+	target := seglog.DirOptions{FS: logtest.NewDisk(logtest.DiskOptions{}).FS(), Log: seglog.Options{MaxDecompressedBytes: 2 << 20}}
+	c, copied := singlesTo(t, target, time.Millisecond, make([]byte, 3<<20))
+	err := c.Run(t.Context())
+	require.ErrorIs(t, err, record.ErrTooLarge)
+	require.ErrorContains(t, err, "batch at byte 0")
+	require.EqualValues(t, 700, copied().Offsets().End)
+}
+
+func TestACopyOfSmallBatchesRollsByTheirAge(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	c, _ := singlesTo(t, seglog.DirOptions{FS: disk.FS()}, time.Hour, nil)
+	require.NoError(t, c.Run(t.Context()))
+	names, err := disk.ReadDir("data/orders-0")
+	require.NoError(t, err)
+	require.Equal(t, 6, strings.Count(strings.Join(names, " "), ".log"), "one for each week: %v", names)
 }

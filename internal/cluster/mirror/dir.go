@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +38,7 @@ type dirSink struct {
 	positions *dirPositions
 	// builder converts batches, and filtered builds those that are partly in a range.
 	builder, filtered record.Builder
+	writer            setWriter
 	// fetchBytes is how many bytes a round requests if the source is a cluster; see nextBudget.
 	fetchBytes int
 }
@@ -317,7 +319,7 @@ func (s *dirSink) readAt(p *partition) (*cursor, int64) {
 // replicate appends about `budget` bytes of the source's batches to one log of the target, and returns their
 // size. It moves the replica's cursor.Next past those batches, and counts their records in `a`.
 func (s *dirSink) replicate(ctx context.Context, a *appended, budget int) (size int, err error) {
-	p, r, never := a.partition, s.logs[a.TopicPartition], seglog.SyncNever
+	p, r := a.partition, s.logs[a.TopicPartition]
 	if err := r.checkBounds(p); err != nil {
 		return 0, err
 	}
@@ -326,42 +328,55 @@ func (s *dirSink) replicate(ctx context.Context, a *appended, budget int) (size 
 		return 0, err
 	}
 	_, from := s.readAt(p)
+	w := &s.writer
+	w.reset(r, from, s.dir.TopicOptions(p.Topic))
+	complete, err := s.transfer(ctx, p, w, budget)
+	if err = cmp.Or(w.flush(), err); err == nil && complete { // an error of the source follows the gathered batches
+		r.Next = max(r.Next, p.stop)
+	}
+	a.records += w.appended.records
+	return w.appended.bytes, err
+}
+
+// transfer passes about `budget` bytes of the source's batches to w. It reports whether it has reached p.stop.
+func (s *dirSink) transfer(ctx context.Context, p *partition, w *setWriter, budget int) (complete bool, _ error) {
+	r, from, size := w.to, w.from, 0
 	unchecked := p.log.local() == nil
 	for b, err := range p.batches(ctx, from, p.stop, r.Times, false, r.inTransaction) {
 		if err == nil && unchecked {
 			err, unchecked = r.checkLast(ctx, p, &s.c.it), false
 		}
 		if err != nil {
-			return size, err
+			return false, err
 		}
 		sourceSize := b.Size()
 		b, selected, err := s.selected(r, b, from)
 		if err == nil && !selected {
 			continue
 		}
-		if err == nil {
-			p.lastBatch = sourceSize
-			b, err = s.adapt(r, b, from)
+		if err == nil && (size == 0 || b.BaseOffset() < w.gathered.next) { // it does not follow one of this call
+			if err = w.flush(); err == nil {
+				b, err = s.adapt(r, b, from)
+			}
 		}
 		if err == nil {
-			_, err = r.AppendReplicated(b.Bytes(), &seglog.AppendOptions{Sync: &never})
+			p.lastBatch = sourceSize
+			err = w.add(b)
+		}
+		if err == nil && (size == 0 || r.Times != nil && b.IsTransactional()) { // the next steps ask the replica
+			err = w.flush()
 		}
 		if err == nil && b.BaseOffset() < from && r.Offsets().Start == b.BaseOffset() {
 			err = r.DeleteBefore(from) // the first batch has records below `from`
 		}
 		if err != nil {
-			return size, err
+			return false, err
 		}
-		r.Next, size = b.NextOffset(), size+b.Size()
-		if !b.IsControl() {
-			a.records += min(int64(b.Count()), b.NextOffset()-from) // the first batch may begin below `from`
-		}
-		if size >= budget {
-			return size, nil
+		if size += b.Size(); size >= budget {
+			return false, nil
 		}
 	}
-	r.Next = max(r.Next, p.stop)
-	return size, nil
+	return true, nil
 }
 
 // syncsAtOnce is how many logs a step syncs at the same time. The file system can then commit them together.
