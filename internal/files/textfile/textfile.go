@@ -84,12 +84,17 @@ type decoder struct {
 
 // printablePrefix returns the ASCII at the start of b, up to a control character.
 func printablePrefix(b []byte) []byte {
-	for i, c := range b {
-		if c < ' ' || c >= utf8.RuneSelf {
-			return b[:i]
+	const each = 0x0101010101010101
+	i := 0
+	for ; i+8 <= len(b); i += 8 {
+		if word := binary.LittleEndian.Uint64(b[i:]); (word|(word-' '*each))&(utf8.RuneSelf*each) != 0 {
+			break
 		}
 	}
-	return b
+	for i < len(b) && ' ' <= b[i] && b[i] < utf8.RuneSelf {
+		i++
+	}
+	return b[:i]
 }
 
 func (d *decoder) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {

@@ -89,6 +89,43 @@ func (s side) requirePrefixes(input string, partitions int32, got result) (store
 	return stored
 }
 
+func TestAppendGrowsItsBatchesWithinTheLimitsOfTheTopic(t *testing.T) {
+	var input strings.Builder
+	for n := range 20_000 {
+		fmt.Fprintf(&input, "k:value %d\n", n)
+	}
+	for name, c := range map[string]struct {
+		flags, settings []string
+		hidden, grows   bool
+	}{
+		"by default":       {grows: true},
+		"with --batch":     {flags: []string{"--batch", "100"}},
+		"a limit":          {settings: []string{"max.message.bytes=8000"}, grows: true},
+		"an unknown limit": {settings: []string{"max.message.bytes=8000"}, hidden: true},
+	} {
+		s := newSide(t, servertest.WithTopic("orders", 1, c.settings...))
+		url := newService(t, s, 1, func(_ int, req kmsg.Request, pass func() kmsg.Response) kmsg.Response {
+			resp := pass()
+			if settings, ok := resp.(*kmsg.DescribeConfigsResponse); ok && c.hidden {
+				settings.Resources[0].ErrorCode = kerr.TopicAuthorizationFailed.Code
+			} else if _, first := req.(*kmsg.InitProducerIDRequest); first {
+				time.Sleep(100 * time.Millisecond) // the input has to wait
+			}
+			return resp
+		})
+		got := runWithInput(t, input.String(), append([]string{"append", url + "/orders", "--key-delim", ":"}, c.flags...)...)
+		require.Zero(t, got.status, "%s: %s", name, got.stderr)
+		got.stdout = strings.ReplaceAll(got.stdout, "20,000", "20000")
+		require.Equal(t, 20_000, s.requirePrefixes(input.String(), 1, got), name)
+		var most int32
+		for b, err := range s.log("orders", 0).Batches(t.Context(), 0, nil) {
+			require.NoError(t, err)
+			most = max(most, b.Count())
+		}
+		require.Equal(t, c.grows, most > 100, name)
+	}
+}
+
 func TestAppendStoresEachRecordOnceWhicheverRequestIsRepeated(t *testing.T) {
 	input := numberedLines(0, 400)
 	for _, fault := range []server.Fault{{DropResponse: true}, {ErrorCode: servertest.NotLeaderOrFollower}} {

@@ -62,7 +62,8 @@ warning. If valid batches follow the damage, append refuses: see repair, or --se
 DIR may be kafka://HOST:PORT/TOPIC, or one partition: kafka://HOST:PORT/TOPIC/0. A record
 with a key goes to the partition that Kafka's Java producer would choose. Other records go
 to the partitions in turn, a batch to each. Up to five batches of each partition are in
-flight, and a record counts as appended when the broker has acknowledged it with acks=all.`,
+flight, and a record counts as appended when the broker has acknowledged it with acks=all.
+Without --batch, batches grow to at most 256 KiB once the input has to wait for the broker.`,
 		Example: `  printf 'k1\tv1\nk2\tv2\n' | logtool append orders-0 --key-delim '\t'` + "\n" +
 			"  echo hello | logtool append kafka://localhost:9092/greetings --create\n" +
 			"  kcat -C -b localhost:9092 -t orders -e -J | logtool append orders-0 --input json --create\n" +
@@ -96,6 +97,7 @@ type appendOptions struct {
 	input, codec *app.EnumFlag
 	keyDelim     string
 	batch        int
+	fixedBatch   bool // --batch is given
 	create, sync bool
 	setAside     bool
 	maxLine      int64
@@ -110,6 +112,7 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 	case cmd.Flags().Changed("key-delim") && o.input.Value == "json":
 		return app.UsageErrorf("--key-delim cannot be combined with --input json")
 	}
+	o.fixedBatch = cmd.Flags().Changed("batch")
 	delim, err := app.Unescape(o.keyDelim)
 	if err != nil {
 		return app.UsageErrorf("--key-delim: %v", err)

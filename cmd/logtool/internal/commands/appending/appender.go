@@ -28,7 +28,7 @@ const (
 type appender struct {
 	lanes    []*lane // one for a log, or one for each partition of a topic
 	turn     int     // the lane for records without a key
-	max      int     // records in a batch
+	max      int     // records in a batch, unless the sender asks for more bytes
 	maxBytes int     // their approximate size
 	overhead int     // added to the size of each record
 	codec    record.Codec
@@ -87,7 +87,9 @@ func (l *lane) appended(base int64, records int) {
 // all appends the lines until the input ends. A bad line stops it, after the earlier records are
 // appended.
 func (a *appender) all(ctx context.Context, blocks <-chan app.InputLine, parse blockParser) error {
-	cause := a.read(ctx, blocks, parse)
+	parsing, stop := context.WithCancel(ctx)
+	defer stop()
+	cause := a.read(ctx, parseAhead(parsing, blocks, parse))
 	if a.wait(); a.failed != nil { // this has happened before the cause
 		cause = nil
 	}
@@ -99,7 +101,7 @@ func (a *appender) all(ctx context.Context, blocks <-chan app.InputLine, parse b
 }
 
 // read adds records until the input ends or a.failed is set, or returns why it has stopped before.
-func (a *appender) read(ctx context.Context, blocks <-chan app.InputLine, parse blockParser) error {
+func (a *appender) read(ctx context.Context, blocks <-chan parsedBlock) error {
 	timer := time.NewTimer(appendLinger)
 	defer timer.Stop()
 	for a.failed == nil {
@@ -111,7 +113,7 @@ func (a *appender) read(ctx context.Context, blocks <-chan app.InputLine, parse 
 			// The batches of a log wait until the input pauses. For a broker, a steady input must not hold back
 			// the records of a partition that gets few.
 			restart := a.waiting == 0 || a.lanes[0].partition == nil
-			if err := a.addLines(ctx, block, parse); err != nil {
+			if err := a.addLines(ctx, block); err != nil {
 				return err
 			} else if restart {
 				timer.Reset(appendLinger)
@@ -128,7 +130,7 @@ func (a *appender) read(ctx context.Context, blocks <-chan app.InputLine, parse 
 }
 
 // addLines returns an error for bad input, or for an interrupt while the broker is behind.
-func (a *appender) addLines(ctx context.Context, block app.InputLine, parse blockParser) error {
+func (a *appender) addLines(ctx context.Context, block parsedBlock) error {
 	switch {
 	case block.Err == nil:
 	case errors.Is(block.Err, app.ErrLongLine):
@@ -142,7 +144,7 @@ func (a *appender) addLines(ctx context.Context, block app.InputLine, parse bloc
 		close(block.Taken)
 	}
 	a.time = time.Time{}
-	for r, err := range parse(block.Text) {
+	for r, err := range block.records {
 		if err == nil {
 			err = a.add(r)
 		}
@@ -178,7 +180,7 @@ func (a *appender) add(r *record.Record) error {
 	}
 	l.lines[1] = a.lines + 1
 	l.size, a.waiting = l.size+size, a.waiting+size
-	if l.builder.Len() >= a.max || l.size >= a.maxBytes {
+	if l.builder.Len() >= a.max && l.size >= a.sender.batchBytes || l.size >= a.maxBytes {
 		a.flushLane(l)
 	}
 	if a.waiting >= appendMaxWaiting {

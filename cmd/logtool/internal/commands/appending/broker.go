@@ -50,7 +50,12 @@ func (o *appendOptions) connect(sending context.Context, a *appender, url string
 			return err
 		}
 	}
-	a.sender = newSender(sending, c)
+	limit, growth := batchLimits(ctx, c, parts[0].Topic)
+	if o.fixedBatch {
+		growth = 0
+	}
+	a.fitBatches(limit)
+	a.sender = newSender(sending, c, len(parts), growth)
 	for _, p := range parts {
 		l := &lane{partition: p}
 		if o.DryRun {
@@ -59,17 +64,22 @@ func (o *appendOptions) connect(sending context.Context, a *appender, url string
 		a.lanes = append(a.lanes, l)
 	}
 	a.turn = rand.N(len(a.lanes))
-	a.fitBatches(maxMessageBytes(ctx, c, parts[0].Topic))
 	return err
 }
 
-// maxMessageBytes returns the topic's limit for a batch, but at most appendMaxBytes.
-func maxMessageBytes(ctx context.Context, c *kafka.Client, topic string) int {
+// batchLimits returns the topic's limit for a batch, but at most appendMaxBytes, and sender.growth. That is 0 if the limit
+// is unknown, because the topic may refuse larger batches.
+func batchLimits(ctx context.Context, c *kafka.Client, topic string) (limit, growth int) {
 	all, _ := c.Settings(ctx, topic) // a producer need not have the right to see them
+	limit, room := appendMaxBytes, maxGrown
 	for _, s := range all[topic] {
-		if n, err := strconv.Atoi(s.Value); s.Name == "max.message.bytes" && err == nil {
-			return min(n, appendMaxBytes)
+		switch n, err := strconv.Atoi(s.Value); {
+		case err != nil || n <= 0:
+		case s.Name == "max.message.bytes":
+			limit, growth = min(n, limit), maxGrown
+		case s.Name == "segment.bytes", s.Name == "seglog.max.bytes":
+			room = min(room, n/16)
 		}
 	}
-	return appendMaxBytes
+	return limit, min(growth, room)
 }

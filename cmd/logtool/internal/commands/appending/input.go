@@ -84,8 +84,6 @@ type lineParser struct {
 	warn     func(format string, args ...any)
 	// warned limits the warning about Windows text to the first such line.
 	warned bool
-	// decoded has the lines of the current block of JSON.
-	decoded []jsonLine
 	encoders
 }
 
@@ -171,6 +169,8 @@ type jsonRecord struct {
 	Topic, Partition json.RawMessage
 
 	Error *string // in the console's export, in place of records that could not be read
+
+	usualType string // saves an allocation for Type
 }
 
 func (in *jsonRecord) setMember(name, value []byte) (known bool, err error) {
@@ -179,8 +179,7 @@ func (in *jsonRecord) setMember(name, value []byte) (known bool, err error) {
 		if string(value) != `"record"` {
 			return false, nil
 		}
-		in.Type = new(string)
-		*in.Type = "record"
+		in.Type, in.usualType = &in.usualType, "record"
 	case `"offset"`:
 		in.Offset = value
 	case `"time"`:
@@ -199,14 +198,13 @@ func (in *jsonRecord) setMember(name, value []byte) (known bool, err error) {
 }
 
 // decode parses an object as Object.Record writes it. It rejects unknown keys, because a misspelled
-// one would silently drop a part of the record.
-func (l *jsonLine) decode(in *jsonRecord) error {
-	text := l.text
+// one would silently drop a part of the record. The last arguments say which parts a schema will encode.
+func (l *jsonLine) decode(text []byte, in *jsonRecord, encodesKey, encodesValue bool) error {
 	if len(bytes.TrimSpace(text)) == 0 {
 		return errBlankLine
 	}
 	if isKcat(text) {
-		return l.decodeKcat()
+		return l.decodeKcat(text)
 	}
 	if !utf8.Valid(text) {
 		return errors.New("not UTF-8: convert the text with iconv, or put bytes in key_base64 and value_base64")
@@ -229,9 +227,9 @@ func (l *jsonLine) decode(in *jsonRecord) error {
 		return errUncommitted
 	case in.Control:
 		return errors.New("it is a control record, such as a transaction marker, which cat prints only with --control")
-	case value == nil && !in.Value.given && (!l.encodesValue || in.decodedValue.JSON == nil):
+	case value == nil && !in.Value.given && (!encodesValue || in.decodedValue.JSON == nil):
 		return errors.New(`it has no "value"; a tombstone has "value":null`)
-	case key == nil && !in.Key.given && !l.encodesKey && in.decodedKey.JSON != nil:
+	case key == nil && !in.Key.given && !encodesKey && in.decodedKey.JSON != nil:
 		return errors.New(`it has "decoded_key" but no "key", which needs --key-subject`)
 	}
 	if in.Type == nil || in.Offset == nil { // a record that cat has printed keeps whatever timestamp it has
@@ -242,7 +240,9 @@ func (l *jsonLine) decode(in *jsonRecord) error {
 		return err
 	}
 	l.record, l.timed = record.Record{Timestamp: timestamp, Key: key, Value: value, Headers: in.Headers}, in.Time != nil
-	l.key, l.value = in.decodedKey, in.decodedValue
+	if encodesKey || encodesValue || in.decodedKey.JSON != nil || in.decodedValue.JSON != nil {
+		l.decoded = &decodedParts{in.decodedKey, in.decodedValue}
+	}
 	return nil
 }
 
@@ -338,12 +338,11 @@ func jsonTime(raw json.RawMessage) (int64, error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return record.NoTimestamp, nil
 	}
-	var text jsonText
 	if raw[0] != '"' {
 		if ms, err := strconv.ParseInt(string(raw), 10, 64); err == nil {
 			return ms, nil
 		}
-	} else if text.UnmarshalJSON(raw) == nil {
+	} else if text, err := unquoteCopy(raw); err == nil {
 		for _, layout := range [...]string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07"} {
 			if t, err := time.Parse(layout, strings.Replace(string(text), " ", "T", 1)); err == nil {
 				return t.UnixMilli(), nil

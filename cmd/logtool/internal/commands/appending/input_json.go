@@ -11,14 +11,21 @@ import (
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/go-json-experiment/json/jsontext"
 )
 
-// This file takes apart JSON that package json has found valid. Decoding a whole line with that package would scan
-// each string four times, and would replace the bytes that are not UTF-8.
+// This file takes apart JSON that was found valid. Decoding a whole line with package json would scan each string
+// four times, and would replace the bytes that are not UTF-8.
+
+var asPackageJSON = []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)}
+
+// isValidJSON is json.Valid, but several times faster.
+func isValidJSON(text []byte) bool { return jsontext.Value(text).IsValid(asPackageJSON...) }
 
 // object is a pointer to a struct for package json, which can set its frequent fields without reflection.
 type object interface {
-	// setMember gets the name with its quotes. The fields may point into value.
+	// setMember gets the name with its quotes. The fields may point into value, and it may overwrite value.
 	setMember(name, value []byte) (known bool, err error)
 }
 
@@ -36,7 +43,7 @@ func unmarshalObject(text []byte, into object) error {
 	}
 	var rest []byte
 	var err error
-	if !json.Valid(text) { // a decoder names the fault, or finds where the object ends
+	if !isValidJSON(text) { // a decoder names the fault, or finds where the object ends
 		in := json.NewDecoder(bytes.NewReader(text))
 		err = in.Decode(new(json.RawMessage))
 		rest = bytes.TrimSpace(text[in.InputOffset():])
@@ -129,8 +136,8 @@ func (s *items) next() []byte {
 	return text[:end:end]
 }
 
-// jsonText is the text of a JSON string, or any other JSON value as it was written. It is nil for null. It may point
-// into the line.
+// jsonText is the text of a JSON string, or any other JSON value as it was written. It is nil for null. It points into
+// the line, where the text takes the place of the string.
 type jsonText []byte
 
 func (t *jsonText) UnmarshalJSON(raw []byte) (err error) {
@@ -150,33 +157,43 @@ var errSurrogate = errors.New("a string has half of a surrogate pair, which is n
 // unescaped has the bytes that a backslash and one letter stand for.
 var unescaped = [256]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
 
-// unquote decodes a valid JSON string, and keeps the bytes that are not UTF-8.
+// unquote decodes a valid JSON string, and keeps the bytes that are not UTF-8. It overwrites a string that has escapes.
 func unquote(quoted []byte) ([]byte, error) {
 	text := slices.Clip(quoted[1 : len(quoted)-1])
-	if bytes.IndexByte(text, '\\') < 0 {
+	n := bytes.IndexByte(text, '\\')
+	if n < 0 {
 		return text, nil
 	}
-	out := make([]byte, 0, len(text))
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case c != '\\':
-			out = append(out, c)
-		case text[i+1] != 'u':
+	for i := n; i < len(text); i++ {
+		c := text[i]
+		if c == '\\' {
 			i++
-			out = append(out, unescaped[text[i]])
-		default:
-			r := escapedRune(text[i:])
-			if utf16.IsSurrogate(r) {
-				i += len(`\u0000`)
-				if r = utf16.DecodeRune(r, escapedRune(text[i:])); r == utf8.RuneError {
-					return nil, errSurrogate
-				}
-			}
-			i += len(`u0000`)
-			out = utf8.AppendRune(out, r)
+			c = unescaped[text[i]]
 		}
+		if c != 0 {
+			text[n] = c
+			n++
+			continue
+		}
+		r := escapedRune(text[i-1:])
+		if utf16.IsSurrogate(r) {
+			i += len(`\u0000`)
+			if r = utf16.DecodeRune(r, escapedRune(text[i-1:])); r == utf8.RuneError {
+				return nil, errSurrogate
+			}
+		}
+		i += len(`0000`)
+		n += utf8.EncodeRune(text[n:], r)
 	}
-	return out, nil
+	return text[:n:n], nil
+}
+
+// unquoteCopy is unquote for a string that is needed again.
+func unquoteCopy(quoted []byte) ([]byte, error) {
+	if bytes.IndexByte(quoted, '\\') >= 0 {
+		quoted = bytes.Clone(quoted)
+	}
+	return unquote(quoted)
 }
 
 // escapedRune returns the number in the \u at the start of a text, or 0 if there is none.

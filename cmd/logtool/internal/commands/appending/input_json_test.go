@@ -31,6 +31,7 @@ func TestEachFaultOfAJSONLineHasItsMessage(t *testing.T) {
 		`{"value":"\ud83d"}`:                errSurrogate.Error(),
 		`{"value":"\ude00\ud83d"}`:          errSurrogate.Error(),
 		`{"value":"\ud83d\n"}`:              errSurrogate.Error(),
+		`{"value":"\"a\"","x":"payload"}`:   `unknown field "x"`,
 		`{"type":1}`:                        "type: a number is not allowed here",
 		`{"key_base64":"!"}`:                "illegal base64 data at input byte 0",
 		`{"headers":{}}`:                    "headers: want a list",
@@ -63,6 +64,22 @@ func TestStringsAreUnquotedAsPackageJSONDoes(t *testing.T) {
 	})
 }
 
+func TestValidJSONIsWhatPackageJSONAccepts(t *testing.T) {
+	piece := rapid.SampledFrom([]string{
+		`{`, `}`, `[`, `]`, `,`, `:`, `"`, `"a"`, `"a":`, `{"a":1,"a":2}`, `\`, `\u`, `"\ud83d"`, "\"\xff\"", "\t", "\x00", ` `, `0`, `1`, `-`, `.`, `e`, `null`, `tru`,
+	})
+	rapid.Check(t, func(t *rapid.T) {
+		for range 100 {
+			text := []byte(strings.Join(rapid.SliceOfN(piece, 0, 5).Draw(t, "pieces"), ""))
+			require.Equal(t, json.Valid(text), isValidJSON(text), "%q", text)
+		}
+	})
+	for _, depth := range []int{10_000, 10_001} {
+		text := []byte(strings.Repeat("[", depth) + strings.Repeat("]", depth))
+		require.Equal(t, json.Valid(text), isValidJSON(text), depth)
+	}
+}
+
 func BenchmarkJSONLine(b *testing.B) {
 	line := []byte(`{"type":"record","offset":7,"time":"2026-09-01T00:00:00.000Z","key":"user-62769",` +
 		`"value":"{\"id\":7,\"user\":\"user-40687\",\"amount\":187.5,\"status\":\"paid\",\"note\":\"leave it at the door\"}","headers":[]}`)
@@ -78,7 +95,7 @@ func BenchmarkJSONLine(b *testing.B) {
 
 // json parses a block of one line.
 func (p *lineParser) json(line []byte) (r record.Record, err error) {
-	for parsed, failure := range p.jsonLines(bytes.TrimSuffix(line, []byte("\n"))) {
+	for parsed, failure := range p.jsonLines(bytes.Clone(bytes.TrimSuffix(line, []byte("\n")))) {
 		r, err = *parsed, failure
 	}
 	return r, err

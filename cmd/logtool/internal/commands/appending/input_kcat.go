@@ -12,12 +12,12 @@ import (
 
 // isKcat reports whether a line is an object of kcat -J, which calls the value "payload".
 func isKcat(text []byte) bool {
-	if !bytes.Contains(text, []byte(`"payload"`)) || !json.Valid(text) {
+	if !bytes.Contains(text, []byte(`payload"`)) || !isValidJSON(text) { // a search for a quote would stop too often
 		return false
 	}
 	text = bytes.TrimSpace(text)
 	for members := itemsOf(text); text[0] == '{' && members.more(); members.next() {
-		if name, _ := unquote(members.next()); bytes.EqualFold(name, []byte("payload")) {
+		if name, _ := unquoteCopy(members.next()); bytes.EqualFold(name, []byte("payload")) {
 			return true
 		}
 	}
@@ -57,9 +57,9 @@ func (in *kcatRecord) setMember(name, value []byte) (known bool, err error) {
 }
 
 // decodeKcat parses a line of kcat -J. kcat copies binary data into its strings, so the line need not be UTF-8.
-func (l *jsonLine) decodeKcat() error {
+func (l *jsonLine) decodeKcat(text []byte) error {
 	var in kcatRecord
-	if err := unmarshalObject(l.text, &in); err != nil {
+	if err := unmarshalObject(text, &in); err != nil {
 		return fmt.Errorf("it has a payload, but is not a record of kcat -J: %w", err)
 	}
 	if cause := cmp.Or(in.KeyError, in.PayloadError); cause != nil { // kcat then prints null, which is no tombstone

@@ -19,7 +19,11 @@ const (
 	usualRound           = 500 * time.Millisecond
 	// maxQueued is how many batches of a partition may wait. It is enough to fill the next round, even if the keys
 	// are spread unevenly.
-	maxQueued = 10
+	maxQueued = 2 * inFlight
+	// inFlight is how many batches of a partition a round usually has; see kafka.Partition.MaxInFlight.
+	inFlight = 5
+	// maxGrown limits sender.batchBytes. Larger batches are no faster, and a reader must check the whole batch of a record.
+	maxGrown = 256 << 10
 )
 
 // sender sends batches to a broker in rounds. One round is in flight while the batches of the next are built. A
@@ -28,6 +32,12 @@ type sender struct {
 	ctx    context.Context
 	client *kafka.Client
 	budget int
+
+	// batchBytes is the size that a batch should reach. A round has few batches of each partition, and waits for the broker's
+	// sync. So once the input has had to wait, the batches grow until they can fill a round, but not beyond `growth`.
+	batchBytes, growth int
+	partitions         int
+	wasFull            bool // the input has had to wait
 
 	queue      []queuedBatch
 	queueBytes int
@@ -50,8 +60,8 @@ type round struct {
 	err   error
 }
 
-func newSender(ctx context.Context, c *kafka.Client) sender {
-	return sender{ctx: ctx, client: c, budget: minBudget}
+func newSender(ctx context.Context, c *kafka.Client, partitions, growth int) sender {
+	return sender{ctx: ctx, client: c, budget: minBudget, partitions: partitions, growth: growth}
 }
 
 // send queues a copy of a batch, and waits while the queue is full. An error may be that of an earlier batch.
@@ -65,6 +75,7 @@ func (s *sender) send(l *lane, batch []byte) error {
 		s.start()
 	}
 	for err == nil && (len(s.result) > 0 || l.queued >= maxQueued || s.queueBytes > s.budget) {
+		s.wasFull = s.wasFull || len(s.result) == 0
 		err = s.finish(<-s.result)
 	}
 	return err
@@ -112,6 +123,9 @@ func (s *sender) finish(r round) error {
 		s.budget = max(s.budget/2, minBudget)
 	} else if r.full && r.took < usualRound/2 {
 		s.budget = min(s.budget*2, maxBudget)
+	}
+	if s.wasFull {
+		s.batchBytes = min(s.budget/(inFlight*s.partitions), s.growth)
 	}
 	if r.err == nil && len(s.queue) > 0 {
 		s.start()
