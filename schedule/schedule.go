@@ -143,12 +143,13 @@ func (s *Scheduler) List(ctx context.Context) iter.Seq2[Job, error] {
 			}
 			return
 		}
+		began := w.state.Load()
 		visit := func(r *row) bool {
 			if err := ctx.Err(); err != nil {
 				yield(Job{}, err)
 				return false
 			}
-			if now := w.state.Load(); now != nil { // the search for a record that is gone reads its whole batch
+			if now := w.state.Load(); now != began && now != nil { // the search for a record that is gone reads its whole batch
 				if r = now.Get(r.Key); r == nil {
 					return true
 				}
