@@ -41,7 +41,7 @@ func brokerRows() []row {
 	copyToBroker := func(t *trial) { t.copyToBroker(t.data()) }
 	return []row{
 		{"kafka://: `append`, 12 partitions", appendToBroker(12), kcatProduce(12), 1},
-		{"kafka://: `append`, 1 partition", appendToBroker(1), kcatProduce(1), 0},
+		{"kafka://: `append`, 1 partition", appendToBroker(1), kcatProduce(1), 1},
 		{"kafka://: `cat`", func(t *trial) { t.prints(t.n, logtool("cat", t.served().url("t"))) }, kcatConsume, 1},
 		{"kafka://: `cat -r`", func(t *trial) { t.prints(t.n, logtool("cat", t.served().url("t"), "-r")) }, kcatConsume, 0},
 		{"kafka://: `copy` to it", copyToBroker, kcatProduce(1), 0},

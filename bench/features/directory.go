@@ -29,6 +29,9 @@ var (
 			}
 		})
 	}}
+	appendLines = side{"`append` of lines", func(t *trial) {
+		t.leaves(t.n, t.path("t-0"), t.appendCommand(t.path("t-0"), t.lines(), "--create", "--key-delim", `\t`))
+	}}
 	rawCat  = side{"`cat -o raw`", catAll("-o", "raw")}
 	startUp = side{"`version`", func(t *trial) { t.says("logtool", logtool("version")) }}
 	grep    = side{"`grep -i`", func(t *trial) {
@@ -77,12 +80,10 @@ func (in *input) withKey() (key string, n int) {
 
 func directoryRows() []row {
 	return []row{
-		{"`append` of lines", func(t *trial) {
-			t.leaves(t.n, t.path("t-0"), t.appendCommand(t.path("t-0"), t.lines(), "--create", "--key-delim", `\t`))
-		}, copyLines, 1.7},
+		{appendLines.name, appendLines.work, copyLines, 1.7},
 		{"`append --input json`", func(t *trial) {
 			t.leaves(t.n, t.path("t-0"), t.appendCommand(t.path("t-0"), t.json(), "--create", "--input", "json"))
-		}, copyLines, 5},
+		}, appendLines, 2},
 		{"`cat -o raw`", rawCat.work, readFiles, 0},
 		{"`cat`", catAll(), rawCat, 2},
 		{"`cat -o json`", catAll("-o", "json"), rawCat, 4},

@@ -14,7 +14,7 @@ import (
 func TestEachRowOfTheLibraryGivesACompleteResult(t *testing.T) {
 	effort.Slow(t)
 	in := newInput(t.TempDir(), shape{1234, 100, record.LZ4})
-	for _, r := range slices.Concat(libraryRows(), consumerRows()) {
+	for _, r := range slices.Concat(libraryRows(), consumerRows(), tableRows()) {
 		t.Run(r.name, func(t *testing.T) {
 			require.NotPanics(t, func() {
 				in.try(r.work, true)

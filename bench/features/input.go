@@ -51,6 +51,7 @@ type input struct {
 	lines, json func() string // files
 	data, plain func() string // log directories with the partition t-0, with the codec and without one
 	store       func() string // the URL of a backup of data
+	jobs        func() string // a log directory with a job for later for each record
 	served      func() *broker
 	stopServing func()
 }
@@ -73,6 +74,7 @@ func newInput(parent string, s shape) *input {
 		return f.Name()
 	})
 	in.data = sync.OnceValue(func() string { return in.writeDirectory("data", s.codec) })
+	in.jobs = sync.OnceValue(in.writeJobs)
 	in.plain = in.data
 	if s.codec != record.None {
 		in.plain = sync.OnceValue(func() string { return in.writeDirectory("plain", record.None) })

@@ -8,7 +8,6 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/segment"
-	"github.com/seglog/seglog/table"
 )
 
 // lookUps is the number of random look-ups in a trial.
@@ -145,17 +144,7 @@ func libraryRows() []row {
 			found(l.LatestByKey(ctx, t.records[0].Key)) // waits for the index
 			t.find(func(i int) seglog.Record { return found(l.LatestByKey(ctx, t.records[i].Key)) })
 		}, get, 0},
-		{"library: `table.Open`", func(t *trial) {
-			l := t.reader()
-			codec := table.Codec[string]{
-				Encode: func(s string) ([]byte, error) { return []byte(s), nil },
-				Decode: func(b []byte) (string, error) { return string(b), nil },
-			}
-			var view *table.Table[string]
-			t.measure(func() { view = must(table.Open(ctx, l, codec, nil)) })
-			expectCount(len(must(view.List(""))), t.keys)
-			check(view.Close())
-		}, scanToMap, 1.5},
+		{"library: `table.Open`", openTable.work, scanToMap, 1.5},
 		{"library: `segment.File.Append`", func(t *trial) {
 			_, fill := t.segmentFile()
 			t.measure(fill)

@@ -96,7 +96,7 @@ func main() {
 	log.SetFlags(0)
 	flag.Parse()
 	chosen, chosenInputs := must(regexp.Compile(*only)), must(regexp.Compile(*onlyInputs))
-	rows := slices.DeleteFunc(slices.Concat(directoryRows(), storeRows(), brokerRows(), libraryRows(), consumerRows()),
+	rows := slices.DeleteFunc(slices.Concat(directoryRows(), storeRows(), brokerRows(), libraryRows(), consumerRows(), tableRows()),
 		func(r row) bool { return !chosen.MatchString(r.name) })
 	shapes := slices.DeleteFunc(shapes(*scale), func(s shape) bool { return !chosenInputs.MatchString(s.String()) })
 	if len(rows) == 0 || len(shapes) == 0 {
