@@ -33,7 +33,7 @@ type sender struct {
 	client *kafka.Client
 	budget int
 
-	// batchBytes is the size that a batch should reach. A round has few batches of each partition, and waits for the broker's
+	// batchBytes is the lane.size that a batch should reach. A round has few batches of each partition, and waits for the broker's
 	// sync. So once the input has had to wait, the batches grow until they can fill a round, but not beyond `growth`.
 	batchBytes, growth int
 	partitions         int
@@ -49,6 +49,7 @@ type queuedBatch struct {
 	record.Batch
 	lane  *lane
 	lines [2]int // see lane.lines
+	plain int    // see lane.size
 }
 
 // round is the outcome of one call of Client.Append.
@@ -70,7 +71,7 @@ func (s *sender) send(l *lane, batch []byte) error {
 	if err != nil {
 		return err
 	}
-	s.queue, s.queueBytes, l.queued = append(s.queue, queuedBatch{b, l, l.lines}), s.queueBytes+b.Size(), l.queued+1
+	s.queue, s.queueBytes, l.queued = append(s.queue, queuedBatch{b, l, l.lines, l.size}), s.queueBytes+b.Size(), l.queued+1
 	if s.result == nil {
 		s.start()
 	}
@@ -111,7 +112,9 @@ func (s *sender) start() {
 func (s *sender) finish(r round) error {
 	s.result = nil
 	unconfirmed := map[*kafka.Partition][]queuedBatch{}
+	var plain, sent int64
 	for _, b := range r.sent {
+		plain, sent = plain+int64(b.plain), sent+int64(b.Size())
 		if bases := r.bases[b.lane.partition]; len(bases) > 0 {
 			b.lane.appended(bases[0], int(b.Count()))
 			r.bases[b.lane.partition] = bases[1:]
@@ -125,7 +128,8 @@ func (s *sender) finish(r round) error {
 		s.budget = min(s.budget*2, maxBudget)
 	}
 	if s.wasFull {
-		s.batchBytes = min(s.budget/(inFlight*s.partitions), s.growth)
+		share := int64(s.budget / (inFlight * s.partitions))
+		s.batchBytes = int(min(share*plain/max(sent, 1), int64(s.growth)))
 	}
 	if r.err == nil && len(s.queue) > 0 {
 		s.start()
