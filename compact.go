@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/base/workers"
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/engine/rewrite"
@@ -228,7 +229,7 @@ func (l *Log) packDue(ctx context.Context, bytesPerSecond int64) error {
 // it.
 func (l *Log) keepPacked() {
 	for {
-		if err := l.packDue(context.Background(), 0); err != nil {
+		if err := l.packDue(workers.InBackground(context.Background()), 0); err != nil {
 			l.logger().Error("packing failed", "cause", err)
 		}
 		select {

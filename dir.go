@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/base/workers"
 	"github.com/seglog/seglog/internal/dir/checkpoints"
 	"github.com/seglog/seglog/internal/dir/roster"
 	"github.com/seglog/seglog/internal/engine/condition"
@@ -161,7 +162,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.running, d.stop = waiting.WithStop(context.Background())
+	d.running, d.stop = waiting.WithStop(workers.InBackground(context.Background()))
 	if opts.ReadOnly {
 		if err := d.startReadOnly(); err != nil {
 			return nil, err

@@ -94,7 +94,8 @@ func (o *IterOptions) timeRange() reading.TimeRange {
 //   - ErrRemoteUnavailable: the store has not delivered offloaded records. Try again from that offset.
 //   - ErrClosed, or the error of ctx.
 //
-// An iteration holds no lock between steps, so the loop body may take as long as it needs.
+// An iteration holds no lock between steps, so the loop body may take as long as it needs. A long one reads ahead on other
+// cores. The process has one limit for that, which follows GOMAXPROCS, and a loop that ends or pauses leaves no goroutine.
 func (l *Log) Records(ctx context.Context, from int64, opts *IterOptions) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) { l.reader.Records(ctx, from, opts.checked(), yield) }
 }
@@ -110,8 +111,8 @@ func (l *Log) Records(ctx context.Context, from int64, opts *IterOptions) iter.S
 // hanging transaction that hides the newest records; see [HangingTransactionError].
 //
 // It reads in growing steps, so the last few records are cheap in a log of any size. Besides one batch, it
-// holds at most 8 MiB of records, or one larger record. Small records share allocations of 2 KiB, so clone
-// them if you keep a few of many.
+// holds at most 8 MiB of records, or one larger record, and what a long pass reads ahead. Small records share
+// allocations of 2 KiB, so clone them if you keep a few of many.
 func (l *Log) RecordsBackward(ctx context.Context, from int64, opts *IterOptions) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) { l.reader.Backward(ctx, from, opts.forReader(), yield) }
 }
@@ -151,8 +152,7 @@ func (l logHooks) UncheckedBatches(ctx context.Context, from int64, opts *IterOp
 //
 // A cursor is no snapshot. At the end, Next returns false, and continues later with the records that have become
 // readable. With IterOptions.Follow, Next, Seek and First wait for a record instead, unless they have reached
-// IterOptions.To. Steps backwards wait only for the remote store. If the high watermark is lowered, a cursor may
-// still return the records that it has read ahead.
+// IterOptions.To. Steps backwards wait only for the remote store.
 //
 // A cursor holds no lock and no file, so it delays neither retention, compaction, a truncation nor [Log.Close]. Its next
 // step sees what they have done. A step that fails does not move the cursor, so you can repeat it. After a seek that
@@ -170,7 +170,7 @@ func (l logHooks) UncheckedBatches(ctx context.Context, from int64, opts *IterOp
 //
 // Once its buffers have grown, a cursor allocates only to open a segment, to wait, to read offloaded records, and
 // for a batch that decompresses to more than 4 MiB. It reads ahead up to 256 KiB, or up to 8 MiB if records are large
-// or offloaded, and at least one batch.
+// or offloaded, and at least one batch. A long pass reads further ahead, as Records does.
 type Cursor struct {
 	c   *reading.Cursor // nil after Close
 	err error           // the result of Err after Close

@@ -190,6 +190,7 @@ func (l *Log) SetHighWatermark(offset int64) (int64, error) {
 	}
 	if before := l.watermark.Swap(offset); offset < before {
 		l.lowered.Add(1)
+		defer l.publish(func(*view) {}) // readers then drop what they have read ahead
 	}
 	if l.producers.any {
 		l.publishStableLocked(offset)

@@ -315,6 +315,7 @@ func (c *Cleaner) makeMap(offsets int64) {
 // mapSegment reads the dirty part of s. It reports whether the map got full.
 func (c *Cleaner) mapSegment(ctx context.Context, r *Round, s source, txns *transactions, limit int, total int64, res *Result) (full bool, err error) {
 	var scan segment.Scanner
+	defer readAhead(ctx, &scan)()
 	from := max(r.FirstDirty, s.base)
 	b, err := r.seek(&scan, s, from)
 	for ; err == nil; b, err = r.next(&scan, s) {

@@ -155,6 +155,16 @@ func (j *joiner) flush() error {
 	return err
 }
 
+// smallest returns the joined run, or else its batches as they are.
+func (j *joiner) smallest(r *run) []byte {
+	if r.changes {
+		if joined := j.join(r); joined != nil {
+			return joined
+		}
+	}
+	return r.bytes
+}
+
 // join returns the run encoded as one batch. It returns nil if joining saves no space or would change
 // what readers see. It also returns nil if a record does not decode, so that the damage stays in place
 // for package verify to report.
@@ -196,4 +206,19 @@ func (j *joiner) build(r *run, codec record.Codec) []byte {
 		return nil
 	}
 	return joined
+}
+
+// compress returns an uncompressed batch with a codec.
+func (j *joiner) compress(batch []byte, codec record.Codec) ([]byte, error) {
+	b, err := record.Parse(batch)
+	if err != nil {
+		return nil, err
+	}
+	o := logfiles.BatchOptions(b, &j.producer)
+	o.Codec = codec
+	j.builder.Reset(o)
+	if err := logfiles.CopyRecords(&j.builder, &j.it, b, b.BaseOffset(), b.NextOffset()); err != nil {
+		return nil, err
+	}
+	return j.builder.Build()
 }

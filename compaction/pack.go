@@ -56,21 +56,51 @@ func (p *Packer) Pack(ctx context.Context, i int, least int64) (g Group, waiting
 	})
 	g.After = g.Before
 	if errors.Is(err, errWorthIt) {
-		g, err = p.rewrite(i, func(out *packed) error {
-			return p.eachRun(ctx, i, func(r *run) error { return p.write(ctx, r, out) })
-		})
+		g, err = p.rewrite(i, func(out *packed) error { return p.joinAll(ctx, i, out) })
 	}
 	return g, p.joiner.waiting, err
 }
 
-func (p *Packer) write(ctx context.Context, r *run, out *packed) error {
-	bytes, before := r.bytes, out.Before.Bytes
-	if r.changes {
-		if joined := p.joiner.join(r); joined != nil {
-			bytes = joined
+// joinAll is the second pass of Pack.
+func (p *Packer) joinAll(ctx context.Context, i int, out *packed) error {
+	later := newPipeline(ctx)
+	defer later.stop()
+	var failed error // of a write
+	err := p.eachRun(ctx, i, func(r *run) error {
+		failed = p.join(ctx, r, later, out)
+		return failed
+	})
+	if failed != nil {
+		return err
+	}
+	return cmp.Or(later.flush(), err)
+}
+
+// join writes a run, or has `later` do so.
+func (p *Packer) join(ctx context.Context, r *run, later *pipeline, out *packed) error {
+	bytes := r.bytes
+	compresses := r.changes && r.codec != record.None && later.takes(max(r.size, len(bytes)))
+	if !compresses {
+		bytes = p.joiner.smallest(r)
+	}
+	if !compresses && !later.busy {
+		return p.write(ctx, r.Volume, bytes, out)
+	}
+	kept, packing := *r, p.Packing
+	s := step{write: func(bytes []byte, _ error) error { return p.write(ctx, kept.Volume, bytes, out) }}
+	if compresses {
+		s.encode = func(j *joiner, bytes []byte) ([]byte, error) {
+			j.Packing, kept.bytes = packing, bytes
+			return j.smallest(&kept), nil
 		}
 	}
-	if out.Before.add(r.Volume); p.Progress != nil && out.Before.Bytes/progressBytes > before/progressBytes {
+	return later.add(bytes, s)
+}
+
+// write writes the bytes that take the place of a run.
+func (p *Packer) write(ctx context.Context, read Volume, bytes []byte, out *packed) error {
+	before := out.Before.Bytes
+	if out.Before.add(read); p.Progress != nil && out.Before.Bytes/progressBytes > before/progressBytes {
 		p.Progress(out.Before.Bytes)
 	}
 	if err := out.put(bytes); err != nil {
@@ -152,6 +182,7 @@ func (p *Packer) eachBatch(ctx context.Context, i int, do func(record.Batch) err
 	}
 	p.pace.BytesPerSecond = p.BytesPerSecond
 	var scan segment.Scanner
+	defer readAhead(ctx, &scan)()
 	b, err := p.Round.seek(&scan, s, s.base)
 	for ; err == nil; b, err = p.Round.next(&scan, s) {
 		err := do(b)

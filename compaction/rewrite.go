@@ -24,6 +24,8 @@ type rewriter struct {
 	keepTombstones   bool // likewise
 	legacyTombstones bool // keep the current segment's tombstones of magic 0 and 1
 
+	later *pipeline // if not nil, it may compress the batches that are rebuilt
+
 	it      record.Iterator
 	builder record.Builder
 	legacy  record.LegacyBuilder
@@ -39,6 +41,8 @@ type rewriter struct {
 type outcome struct {
 	bytes []byte // nil if nothing is left; owned by the batch or the rewriter
 	same  bool   // the batch is unchanged
+	// compress is the codec that the bytes have yet to get; see rewriter.later.
+	compress record.Codec
 
 	first, last int64 // first and last offset
 	records     int64
@@ -204,6 +208,9 @@ func (r *rewriter) rebuild(b record.Batch, stamp bool, o *outcome) error {
 	opts := logfiles.BatchOptions(b, new(record.Producer))
 	if stamp {
 		opts.DeleteHorizon, opts.HasDeleteHorizon = r.now+r.retention, true
+	}
+	if records, whole := r.it.Encoded(); whole && r.later.takes(len(records)) {
+		o.compress, opts.Codec = opts.Codec, record.None
 	}
 	r.builder.Reset(opts)
 	if err := r.copyKept(r.builder.AppendAt, o); err != nil {

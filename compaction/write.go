@@ -70,13 +70,11 @@ func (c *Cleaner) cleanSegment(ctx context.Context, r *Round, s source, out *wri
 	}
 	c.w.legacyTombstones = modified > c.legacyHorizon
 	var scan segment.Scanner
-	b, err := r.seek(&scan, s, s.base)
-	for ; err == nil; b, err = r.next(&scan, s) {
-		o, err := c.w.rewrite(b)
-		if err != nil {
-			return damaged(s.seg, &scan, b, err)
-		}
-		read := Volume{int64(len(c.w.fates)), 1, int64(b.Size())}
+	defer readAhead(ctx, &scan)()
+	later := newPipeline(ctx)
+	defer later.stop()
+	c.w.later = later
+	write := func(read Volume, o outcome) error {
 		g.Before.add(read)
 		res.Read.add(read)
 		if len(o.bytes) > 0 {
@@ -85,15 +83,45 @@ func (c *Cleaner) cleanSegment(ctx context.Context, r *Round, s source, out *wri
 			res.Kept.add(kept)
 		}
 		out.changed = out.changed || !o.same
-		if err := c.write(ctx, out, b, o, Progress{Rewriting: true, Done: res.Read.Bytes, Total: total}); err != nil {
+		return c.write(ctx, out, int(read.Bytes), o, Progress{Rewriting: true, Done: res.Read.Bytes, Total: total})
+	}
+	b, err := r.seek(&scan, s, s.base)
+	for ; err == nil; b, err = r.next(&scan, s) {
+		o, err := c.w.rewrite(b)
+		if err != nil {
+			return cmp.Or(later.flush(), damaged(s.seg, &scan, b, err))
+		}
+		read := Volume{int64(len(c.w.fates)), 1, int64(b.Size())}
+		if later.busy || o.compress != record.None {
+			err = later.add(o.bytes, o.step(read, write))
+		} else {
+			err = write(read, o)
+		}
+		if err != nil {
 			return err
 		}
 		scan.Advance()
 	}
 	if errors.Is(err, io.EOF) {
-		return nil
+		err = nil
 	}
-	return err
+	return cmp.Or(later.flush(), err)
+}
+
+// step returns the step that compresses o if necessary, and then writes it.
+func (o outcome) step(read Volume, write func(Volume, outcome) error) step {
+	s := step{write: func(bytes []byte, err error) error {
+		if err != nil {
+			return err
+		}
+		final := o
+		final.bytes = bytes
+		return write(read, final)
+	}}
+	if codec := o.compress; codec != record.None {
+		s.encode = func(j *joiner, batch []byte) ([]byte, error) { return j.compress(batch, codec) }
+	}
+	return s
 }
 
 // sameStart describes the first batches of a segment, which are unchanged and not written yet. A segment
@@ -103,15 +131,15 @@ type sameStart struct {
 	aborted []segment.AbortedTxn
 }
 
-// write passes the outcome of b to out, unless the segment is unchanged so far.
-func (c *Cleaner) write(ctx context.Context, out *writer, b record.Batch, o outcome, p Progress) error {
+// write passes the outcome of a batch of `size` bytes to out, unless the segment is unchanged so far.
+func (c *Cleaner) write(ctx context.Context, out *writer, size int, o outcome, p Progress) error {
 	if same := out.same; same != nil {
-		if o.same && o.last-out.sources[0].base <= math.MaxInt32 && same.bytes+int64(b.Size()) <= out.most {
-			same.bytes += int64(b.Size())
+		if o.same && o.last-out.sources[0].base <= math.MaxInt32 && same.bytes+int64(size) <= out.most {
+			same.bytes += int64(size)
 			if o.aborts != nil {
 				same.aborted = append(same.aborted, *o.aborts)
 			}
-			return c.step(ctx, b.Size(), p)
+			return c.step(ctx, size, p)
 		}
 		out.same = nil
 		if err := c.copyStart(ctx, out, *same, p); err != nil {
@@ -121,7 +149,7 @@ func (c *Cleaner) write(ctx context.Context, out *writer, b record.Batch, o outc
 	if err := out.add(o); err != nil {
 		return err
 	}
-	return c.step(ctx, b.Size()+len(o.bytes), p)
+	return c.step(ctx, size+len(o.bytes), p)
 }
 
 // copyStart creates the new segment, and reads the unchanged batches again to write them.

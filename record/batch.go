@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/seglog/seglog/internal/base/crc32c"
+	"github.com/seglog/seglog/internal/base/fastpath"
 )
 
 // Byte positions of the header fields of a magic 2 batch. They are part of the on-disk format and
@@ -36,7 +37,10 @@ const (
 // A legacy batch (magic 0 or 1) is a single message, or a wrapper around a compressed set of messages.
 // It has no producer, no leader epoch, no count and no control records, so the methods for those
 // fields return placeholder values such as NoProducerID.
-type Batch struct{ b []byte }
+type Batch struct {
+	b     []byte
+	ahead *fastpath.Compressed // may have the decompressed records, if a scan has read ahead
+}
 
 // Parse returns the batch at the start of b, and ignores any bytes after the batch. It reads only the
 // frame: it does not verify the checksum (see Check), decode records or copy bytes.
@@ -57,7 +61,7 @@ func Parse(b []byte) (Batch, error) {
 	if f.Size > len(b) {
 		return Batch{}, ErrShort
 	}
-	return Batch{b[:f.Size:f.Size]}, nil
+	return Batch{b: b[:f.Size:f.Size]}, nil
 }
 
 // Bytes returns the bytes of the batch, not a copy.

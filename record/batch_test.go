@@ -146,7 +146,7 @@ func TestChecksumCoversEverythingFromTheAttributesOn(t *testing.T) {
 			if i == magicPos {
 				continue // another format altogether
 			}
-			require.Equal(t, i < covered && !stored, Batch{b}.IsValid(), "%s: byte %d", g.name, i)
+			require.Equal(t, i < covered && !stored, Batch{b: b}.IsValid(), "%s: byte %d", g.name, i)
 		}
 	}
 }

@@ -143,7 +143,7 @@ func BenchmarkCRC(b *testing.B) {
 		b.Run(bm.name, func(b *testing.B) {
 			var batches []Batch
 			for range bm.copies {
-				batches = append(batches, Batch{append([]byte(nil), one...)})
+				batches = append(batches, Batch{b: append([]byte(nil), one...)})
 			}
 			b.SetBytes(int64(len(one)))
 			i := 0

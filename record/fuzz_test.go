@@ -119,7 +119,7 @@ func checkRecords(t *testing.T, b Batch, recs []Record) {
 			out = appendRecord(out, int32(sizeBody(offset, timestamp, r)), offset, timestamp, r)
 		}
 		putHeader(out, &h)
-		return Batch{out}
+		return Batch{b: out}
 	}
 	once := encode(recs)
 	again, err := decode(once, DecodeOptions{})

@@ -148,6 +148,9 @@ func (it *Iterator) decompress(codec Codec, src []byte) ([]byte, error) {
 	if !codec.Valid() {
 		return nil, it.batch.fault(ErrUnsupported, "codec", fmt.Sprint(int(codec)), nil)
 	}
+	if it.decompressedAhead() {
+		return it.buf, nil
+	}
 	limit := it.opts.limit()
 	buf := it.buf
 	it.buf = nil // let the old buffer be collected before a larger buffer is allocated
@@ -231,7 +234,7 @@ func (it *Iterator) ResetWithin(data []byte, o Origin) {
 
 // nowhere is the placeholder batch for ResetWithin.
 var nowhere = func() Batch {
-	b := Batch{make([]byte, HeaderSize)}
+	b := Batch{b: make([]byte, HeaderSize)}
 	b.b[magicPos] = byte(MagicV2)
 	return b
 }()

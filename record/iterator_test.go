@@ -82,7 +82,7 @@ func TestWrongRecordCountIsDetectedWithEveryCodec(t *testing.T) {
 		for _, count := range []uint32{2, 5} {
 			b := slices.Clone(good)
 			be.PutUint32(b[countPos:], count)
-			_, err := decode(Batch{reseal(b)}, DecodeOptions{})
+			_, err := decode(Batch{b: reseal(b)}, DecodeOptions{})
 			require.ErrorIs(t, err, ErrInvalid, "%s, count %d", codec, count)
 		}
 	}

@@ -73,9 +73,9 @@ func (it *Iterator) short(rec *Record) bool {
 }
 
 // FastPaths is for seglog's engine. An application does not need it, and its result may change in any release.
-func (it *Iterator) FastPaths() fastpath.Iterator[Record] { return fastIterator{it} }
+func (it *Iterator) FastPaths() fastpath.Iterator[Record, Header] { return fastIterator{it} }
 
-// fastIterator implements fastpath.Iterator, which has the comment of its method.
+// fastIterator implements fastpath.Iterator, which has the comments of its methods.
 type fastIterator struct{ *Iterator }
 
 func (it fastIterator) Fill(dst []Record, from, to int64) int {

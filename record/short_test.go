@@ -35,7 +35,7 @@ func FuzzShort(f *testing.F) {
 	f.Add(slices.Concat([]byte{0xb6, 0, 0, 0, 0, 1, 0x28}, make([]byte, 20), []byte{0}), uint8(1), false)
 	f.Add(slices.Concat([]byte{0xa6, 0, 0, 0, 0, 1, 1, 2, 2, 'h', 0x14}, make([]byte, 10)), uint8(1), false)
 	f.Fuzz(func(t *testing.T, in []byte, count uint8, appendTime bool) {
-		blank := Batch{make([]byte, HeaderSize)}
+		blank := Batch{b: make([]byte, HeaderSize)}
 		blank.b[magicPos] = 2
 		begin := func() *Iterator {
 			return &Iterator{batch: blank, data: in, count: int(count), baseOffset: 1000, baseTimestamp: 77, hasAppendTime: appendTime, appendTime: 99}

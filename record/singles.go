@@ -36,7 +36,7 @@ func (it *Iterator) NextSingle(singles []byte) (_ *Record, size int) {
 	h := (*[HeaderSize]byte)(singles)
 	size = int(be.Uint32(h[lengthPos:])) + LogOverhead
 	it.Release()
-	it.batch, it.err, it.data, it.pos, it.index, it.count = Batch{singles[:size]}, nil, singles[HeaderSize:size], 0, 0, 1
+	it.batch, it.err, it.data, it.pos, it.index, it.count = Batch{b: singles[:size]}, nil, singles[HeaderSize:size], 0, 0, 1
 	it.baseOffset, it.baseTimestamp = int64(be.Uint64(h[baseOffsetPos:])), int64(be.Uint64(h[baseTimestampPos:]))
 	it.hasAppendTime = Attributes(be.Uint16(h[attributesPos:])).TimestampType() == LogAppendTime
 	it.appendTime = int64(be.Uint64(h[maxTimestampPos:]))

@@ -18,7 +18,7 @@ func largeBatch(t *testing.T, codec Codec) (Batch, [][]byte) {
 	}
 	data, err := b.Build()
 	require.NoError(t, err)
-	return Batch{data}, values
+	return Batch{b: data}, values
 }
 
 func TestStreamedBatchReadsLikeBufferedBatch(t *testing.T) {
@@ -42,7 +42,7 @@ func TestStreamedBatchReadsLikeBufferedBatch(t *testing.T) {
 			it.Rewind()
 		}
 		require.ErrorIs(t, NewIterator(DecodeOptions{MaxDecompressed: int64(it.size - 1)}).Reset(b), ErrTooLarge)
-		require.ErrorIs(t, it.Reset(Batch{b.b[:len(b.b)-9]}), ErrInvalid)
+		require.ErrorIs(t, it.Reset(Batch{b: b.b[:len(b.b)-9]}), ErrInvalid)
 		for _, count := range []int{0, 1, len(want) + 1} {
 			be.PutUint32(b.b[countPos:], uint32(count))
 			b.putCRC()

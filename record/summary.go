@@ -39,7 +39,7 @@ func Summarize(b []byte) (s Summary, _ error) {
 	if len(b) < header {
 		return Summary{}, ErrShort
 	}
-	s = Batch{b[:header:header]}.Summary()
+	s = Batch{b: b[:header:header]}.Summary()
 	s.Size = f.Size
 	return s, nil
 }
@@ -69,7 +69,7 @@ func ParseChecked(b []byte, s *Summary) (_ Batch, after []byte) {
 	if crc32c.Sum(b[attributesPos:size]) != be.Uint32(h[crcPos:]) {
 		return Batch{}, nil
 	}
-	return Batch{b[:size:size]}, b[size:]
+	return Batch{b: b[:size:size]}, b[size:]
 }
 
 // readV2 fills s from the header of a batch of magic 2.

@@ -62,7 +62,7 @@ func rawBatch(count int32, codec Codec, records []byte) Batch {
 		BaseTimestamp: 1000, MaxTimestamp: 1000,
 		ProducerID: NoProducerID, ProducerEpoch: NoProducerEpoch, BaseSequence: NoSequence, Count: count,
 	})
-	return Batch{b}
+	return Batch{b: b}
 }
 
 // rawRecord prefixes `body` with its length. The body need not be valid.
@@ -72,7 +72,7 @@ func rawRecord(body ...byte) []byte {
 
 // reseal recomputes the checksum of `b`.
 func reseal(b []byte) []byte {
-	Batch{b}.putCRC()
+	Batch{b: b}.putCRC()
 	return b
 }
 

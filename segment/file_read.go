@@ -8,6 +8,7 @@ import (
 	"iter"
 
 	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/files/ahead"
 	"github.com/seglog/seglog/record"
 )
 
@@ -141,6 +142,8 @@ func (f *File) each(seek func(*Scanner) error, visit func(*record.Record) bool) 
 	c := newCursor(0)
 	defer cursors.Put(c)
 	defer c.records.Release()
+	c.scan.Ahead().Begin(ahead.Options{Decode: true})
+	defer c.scan.Ahead().End()
 	err := f.acquired(func() error { return seek(&c.scan) })
 	for more := true; more && err == nil; c.scan.Advance() {
 		var b record.Batch
@@ -159,6 +162,15 @@ func (f *File) each(seek func(*Scanner) error, visit func(*record.Record) bool) 
 }
 
 func (c *cursor) visitBatch(b record.Batch, visit func(*record.Record) bool) (more bool, err error) {
+	if r, i, _ := c.scan.Ahead().Decoded(); r != nil {
+		records := r.RecordsOf(i, i+1)
+		for k := range records {
+			if !visit(&records[k]) {
+				return false, nil
+			}
+		}
+		return true, nil
+	}
 	damaged := func(cause error) error { return c.scan.damage(int64(b.Size()), b.BaseOffset(), b.LastOffset(), cause) }
 	if err := c.records.Reset(b); err != nil {
 		return false, damaged(err)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"iter"
 
+	"github.com/seglog/seglog/internal/files/ahead"
 	"github.com/seglog/seglog/internal/files/trace"
 	"github.com/seglog/seglog/record"
 )
@@ -50,6 +51,9 @@ type Scanner struct {
 	frame   [record.HeaderSize]byte // header bytes of the next batch
 	ahead   int64                   // position of the next batch, if `frame` holds its whole header; see Skip
 
+	prepared ahead.Reader // see scan_ahead.go
+	file     *aheadFile
+
 	walk    *Walker // finds batches after damage; created on first use
 	walking bool    // the field `walk` has been reset for the current range
 
@@ -74,6 +78,7 @@ func (c *Scanner) Forget() {
 	c.source, c.block = fromFile, nil
 	c.seen, c.walking = false, false
 	c.ahead = 0
+	c.prepared.Drop()
 }
 
 // Extend sets a new end position for the scan. The end moves forward after appends, and backward after
@@ -237,6 +242,11 @@ func (c *Scanner) Checked() (record.Batch, error) {
 	if batch, ok := c.Held(); ok {
 		return batch, nil
 	}
+	if c.takeRange() {
+		if batch, ok := c.Held(); ok {
+			return batch, nil
+		}
+	}
 	batch, err := c.Batch()
 	if err != nil {
 		return record.Batch{}, err
@@ -255,11 +265,16 @@ func (c *Scanner) Checked() (record.Batch, error) {
 // that is already buffered together with the next frame, or ends a sealed segment. It touches no file, so the
 // segment need not be acquired. For any other batch it returns false and does not move.
 func (c *Scanner) Held() (record.Batch, bool) {
-	off := c.pos - c.start
-	if c.seen || c.suspect != 0 || off < 0 || off >= int64(len(c.buf)) {
+	if c.seen || c.suspect != 0 {
 		return record.Batch{}, false
 	}
-	batch, after := record.ParseChecked(c.buf[off:], &c.head)
+	var batch record.Batch
+	var after []byte
+	if r, i := c.prepared.At(c.pos); r != nil {
+		batch, after = record.ParsePrepared(r, i, &c.head)
+	} else if off := c.pos - c.start; off >= 0 && off < int64(len(c.buf)) {
+		batch, after = record.ParseChecked(c.buf[off:], &c.head)
+	}
 	if batch.Size() == 0 {
 		return record.Batch{}, false
 	}
@@ -353,6 +368,7 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 	got, err := c.seg.readAtLeast(c.buf, c.pos, int(n))
 	c.buf, c.start = c.buf[:got], c.pos
 	c.source = fromFile
+	c.prepared.Count(got)
 	c.seg.memory.noteRead(c.pos, c.pos+int64(got))
 	if int64(got) >= n {
 		return c.buf[:n], nil

@@ -3,6 +3,7 @@ package segment
 import (
 	"os"
 
+	"github.com/seglog/seglog/internal/files/ahead"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -39,6 +40,9 @@ func (c *Scanner) ReadClosed(s *Segment, b Bound) bool {
 			return false
 		}
 		size = info.Size()
+	}
+	if c.prepared.Decompresses() && !ahead.Small(size) { // the workers save more than the indexes cost
+		return false
 	}
 	c.Reset(s, 0, size)
 	c.Bound(b)

@@ -9,6 +9,7 @@ import (
 	"math"
 
 	"github.com/seglog/seglog/internal/base/crc32c"
+	"github.com/seglog/seglog/internal/files/ahead"
 	"github.com/seglog/seglog/record"
 )
 
@@ -88,6 +89,9 @@ type Walker struct {
 	start int64 // position of buf[0]
 	chunk int64 // how much is read at once
 
+	prepared ahead.Reader // see scan_ahead.go
+	batch    record.Batch // of the current part, if that was read ahead
+
 	// The cached result of the last search: no good batch begins in [barren, found), and `found` is
 	// the position of a good batch or the end.
 	barren, found int64
@@ -107,7 +111,8 @@ const loadLimit = 4 << 20
 // Reset begins a walk over the bytes [pos, end) of log. The argument `base` is the segment's base
 // offset, or 0 if that is unknown. No batch of the segment starts at a lower offset.
 func (w *Walker) Reset(log io.ReaderAt, base, pos, end int64) {
-	w.log, w.base, w.pos, w.end = log, base, pos, end
+	w.prepared.Drop()
+	w.log, w.base, w.pos, w.end, w.batch = log, base, pos, end, record.Batch{}
 	w.part, w.err, w.last = Part{}, nil, base-1
 	w.buf, w.start, w.chunk = w.buf[:0], pos, seekChunk
 	w.barren, w.found = end, pos
@@ -140,6 +145,10 @@ func (w *Walker) Next() bool {
 	if w.err != nil || w.pos >= w.end {
 		return false
 	}
+	if w.nextPrepared() {
+		return true
+	}
+	w.batch = record.Batch{}
 	part, err := w.classify()
 	w.err = err
 	if err != nil {
@@ -156,6 +165,9 @@ func (w *Walker) Next() bool {
 // Batch returns the batch of the current part, which must be Whole or Damaged.
 // It aliases the walker's memory and is valid until the next call of a method.
 func (w *Walker) Batch() (record.Batch, error) {
+	if w.batch.Size() > 0 {
+		return w.batch, nil
+	}
 	b, err := w.read(w.part.Position, w.part.Size)
 	if err != nil {
 		return record.Batch{}, err
@@ -535,6 +547,7 @@ func (w *Walker) read(pos, n int64) ([]byte, error) {
 	w.buf = w.buf[:want]
 	got, err := io.ReadFull(io.NewSectionReader(w.log, pos, want), w.buf)
 	w.buf, w.start = w.buf[:got], pos
+	w.prepared.Count(got)
 	if int64(got) >= n {
 		return w.buf[:n:n], nil
 	}

@@ -37,9 +37,11 @@ import (
 type Codec[V any] struct {
 	Encode func(V) ([]byte, error)
 	Decode func([]byte) (V, error)
+	// Concurrent says that Decode may be called from several goroutines at once. Open then decodes on all cores.
+	Concurrent bool
 }
 
-// JSON returns the codec of encoding/json.
+// JSON returns the codec of encoding/json. It is Concurrent, which an UnmarshalJSON method of V must allow.
 func JSON[V any]() Codec[V] {
 	return Codec[V]{
 		Encode: func(v V) ([]byte, error) { return json.Marshal(v) },
@@ -47,6 +49,7 @@ func JSON[V any]() Codec[V] {
 			err = json.Unmarshal(data, &v)
 			return v, err
 		},
+		Concurrent: true,
 	}
 }
 
@@ -132,7 +135,7 @@ func Open[V any](ctx context.Context, log *seglog.Log, codec Codec[V], opts *Opt
 	}
 	t := &Table[V]{codec: codec, saves: opts.Snapshot != ""}
 	o := latest.Options[V]{
-		Name: "table", Decode: codec.Decode, Hashed: true, Snapshot: opts.Snapshot, FS: cmp.Or(opts.FS, seglog.OSFS()),
+		Name: "table", Decode: codec.Decode, Concurrent: codec.Concurrent, Hashed: true, Snapshot: opts.Snapshot, FS: cmp.Or(opts.FS, seglog.OSFS()),
 		Interval: cmp.Or(opts.Interval, 100*time.Millisecond), OnChange: t.watching.note,
 		Logger: cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)).With("log", log.Dir()),
 	}

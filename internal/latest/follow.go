@@ -41,6 +41,7 @@ type follower[V any] struct {
 	newest      int64                  // no row has a higher offset
 	changes     map[string]*Row[V]     // since then; nil for a deletion
 	changed     []string               // their keys in order, unless rows is nil
+	room        int                    // the keys for which `changes` was made, while rows is nil
 	void        *atomic.Bool
 }
 
@@ -249,7 +250,7 @@ func (v *View[V]) applyBatch(b record.Batch, it *record.Iterator, from int64, ea
 		case r.Key == nil:
 			return &DecodeError{Offset: r.Offset, Err: errNoKey}
 		case r.Offset >= v.read.offset || !v.hasLater(string(r.Key), r.Offset):
-			v.apply(v.rowOf(r), early)
+			v.apply(v.rowToApply(r), early)
 			v.read.offset = max(v.read.offset, r.Offset+1)
 		}
 	}

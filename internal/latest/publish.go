@@ -1,12 +1,8 @@
 package latest
 
 import (
-	"bytes"
-	"cmp"
-	"encoding/binary"
 	"math"
 	"slices"
-	"strings"
 )
 
 // This file collects the changes of a round, and makes the next State of them.
@@ -57,6 +53,9 @@ func (v *View[V]) change(key string, r *Row[V]) {
 	}
 	known := len(v.changes)
 	v.changes[key] = r
+	if v.rows == nil && len(v.changes) > known {
+		v.makeRoom(r.Offset)
+	}
 	if v.rows != nil && len(v.changes) > known {
 		v.changed = append(v.changed, key)
 	}
@@ -123,65 +122,13 @@ func (v *View[V]) publish(lowerings int64) {
 	v.changed = nil
 }
 
-// loadTrees builds the trees of a view that has read its log from the start. Sorting is faster than inserting.
-func (v *View[V]) loadTrees() {
-	all := make([]keyed[V], 0, len(v.changes))
-	for key, r := range v.changes {
-		all = append(all, keyed[V]{key: key, row: r})
-	}
-	sortByKey(all, 0)
-	v.rows, v.timed = byKey[V](), byTime[V]()
-	var timed []*Row[V]
-	for i, k := range all {
-		r := k.row
-		if r.more != nil && r.more.undecoded { // a copy puts the rows into memory in the order in which a scan reads them
-			r = &Row[V]{Key: strings.Clone(r.Key), Offset: r.Offset, Due: r.Due, delay: r.delay, more: r.more}
-			r.more.encoded = bytes.Clone(r.more.encoded)
-			v.changes[r.Key], all[i] = v.decode(r), keyed[V]{}
-		}
-		if v.rows.Load(r); r.Due != 0 {
-			timed = append(timed, r)
-		}
-	}
-	slices.SortFunc(timed, compareTimes)
-	for _, r := range timed {
-		v.timed.Load(r)
-	}
-}
-
-type keyed[V any] struct {
-	word uint64 // eight bytes of the key, which save the sort a cache miss in each comparison
-	key  string
-	row  *Row[V]
-}
-
-// sortByKey sorts rows whose keys begin with the same `depth` bytes, if short ones are filled up with zeros.
-func sortByKey[V any](all []keyed[V], depth int) {
-	if len(all) < 64 || depth >= 64 {
-		slices.SortFunc(all, func(a, b keyed[V]) int { return strings.Compare(a.key, b.key) })
-		return
-	}
-	for i, k := range all {
-		var word [8]byte
-		copy(word[:], k.key[min(depth, len(k.key)):])
-		all[i].word = binary.BigEndian.Uint64(word[:])
-	}
-	slices.SortFunc(all, func(a, b keyed[V]) int { return cmp.Compare(a.word, b.word) })
-	for first, i := 0, 1; i <= len(all); i++ {
-		if i == len(all) || all[i].word != all[first].word {
-			sortByKey(all[first:i], depth+8)
-			first = i
-		}
-	}
-}
-
 // changeTrees changes each tree in its own order, so that one search finds in the processor's cache what the last has read.
 func (v *View[V]) changeTrees() {
 	all := make([]keyed[V], len(v.changed))
 	for i, key := range v.changed {
 		all[i] = keyed[V]{key: key, row: v.changes[key]}
 	}
-	sortByKey(all, 0)
+	sortByKey(all)
 	var removed, added []*Row[V]
 	for _, k := range all {
 		var old *Row[V]

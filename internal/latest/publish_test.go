@@ -20,7 +20,7 @@ func TestKeysAreSortedByTheirBytes(t *testing.T) {
 		}
 		all, want = append(all, keyed[int]{key: key}), append(want, key)
 	}
-	sortByKey(all, 0)
+	sortByKey(all)
 	for _, k := range all {
 		got = append(got, k.key)
 	}

@@ -231,7 +231,7 @@ func (v *View[V]) loadBatch(data []byte, it *record.Iterator, head *snapshotHead
 		case r.Timestamp != r.Offset:
 			return record.ErrCorrupt
 		default:
-			row := v.rowOf(r)
+			row := v.rowToApply(r)
 			if len(r.Headers) == 2 {
 				row.delay, _ = strconv.ParseInt(string(r.Headers[1].Value), 10, 64) // the checksum has covered it
 			}

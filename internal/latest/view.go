@@ -17,6 +17,8 @@ type Options[V any] struct {
 	Name string
 	// Decode converts a value. It may keep its argument. If it is nil, no value is kept.
 	Decode func([]byte) (V, error)
+	// Concurrent allows calls of Decode on several goroutines at once.
+	Concurrent bool
 	// Hashed makes Get several times faster, for about 50 bytes a key.
 	Hashed bool
 	// Snapshot is "", or the path of a file on FS.

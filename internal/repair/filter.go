@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/files/ahead"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -60,6 +61,10 @@ func (f *findings) open(i int) (vfs.File, error) {
 }
 
 func (s *batchFilter) run() error {
+	if s.f.jobs != 1 {
+		s.walk.Ahead().Begin(ahead.Options{})
+		defer s.walk.Ahead().End()
+	}
 	pos := int64(0)
 	for _, bad := range s.f.bad[s.f.dir.Bases[s.i]] {
 		if err := s.region(pos, bad.pos); err != nil {

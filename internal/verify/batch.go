@@ -76,7 +76,7 @@ func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
 		s.records += max(int64(b.Count()), 0)
 		return nil, nil
 	}
-	d, err := decodeAll(b, &s.it)
+	d, err := s.decode(b)
 	if err != nil {
 		flaw.Kind, flaw.Detail = "bad_record", reason(err)
 		switch {
@@ -253,6 +253,19 @@ type decoded struct {
 	first  int64 // offset of the first record of a legacy batch, else the base offset
 	count  int64
 	newest int64 // largest timestamp
+}
+
+// decode is decodeAll for the walker's current batch, unless a worker has done that.
+func (s *segmentCheck) decode(b record.Batch) (decoded, error) {
+	records, done := s.walker.Ahead().Records()
+	if !done {
+		return decodeAll(b, &s.it)
+	}
+	d := decoded{first: b.BaseOffset(), count: int64(len(records)), newest: record.NoTimestamp}
+	for i := range records {
+		d.newest = max(d.newest, records[i].Timestamp)
+	}
+	return d, nil
 }
 
 // decodeAll decodes every record. In addition to the iterator's checks, it checks that the record

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/files/ahead"
 	"github.com/seglog/seglog/internal/files/indexfile"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/tailcheck"
@@ -196,6 +197,10 @@ func (s *segmentCheck) check() error {
 func (s *segmentCheck) walk() error {
 	s.walker.SkipChecksums = s.v.opts.Quick
 	s.walker.Reset(s.log, s.base, 0, s.end)
+	if s.v.opts.Jobs > 1 {
+		s.walker.Ahead().Begin(ahead.Options{Decode: true})
+		defer s.walker.Ahead().End()
+	}
 	pos := int64(0)
 	for s.walker.Next() {
 		if err := waiting.Err(s.ctx); err != nil {

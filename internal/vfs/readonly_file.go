@@ -13,6 +13,13 @@ func ReadOnlyFile(name string, size int64, modified time.Time, r io.ReaderAt) Fi
 	return &readOnlyFile{r, readOnlyInfo{name, size, modified}}
 }
 
+// IsStream reports whether info describes a result of ReadOnlyFile. Its reader usually downloads the bytes, for one
+// goroutine that reads in order.
+func IsStream(info fs.FileInfo) bool {
+	_, is := info.(readOnlyInfo)
+	return is
+}
+
 type readOnlyFile struct {
 	io.ReaderAt
 	info readOnlyInfo

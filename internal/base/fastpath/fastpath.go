@@ -1,14 +1,16 @@
 // Package fastpath declares the methods of record.Iterator and segment.Scanner that only the engine uses. The method
 // FastPaths of each type returns them. The interfaces are internal, so they may change in any release. So may
-// Request, which the hooks of segment.Segment take.
+// Request, which the hooks of segment.Segment take, and Range.
 package fastpath
 
-// Iterator has the fast path of record.Iterator. R is record.Record, which this package cannot import.
-type Iterator[R any] interface {
+// Iterator has the fast paths of record.Iterator. R is record.Record and H is record.Header, which this package cannot import.
+type Iterator[R, H any] interface {
 	// Fill is like Next, for a caller that holds many records. It decodes the next records into dst, and returns their
 	// number. It stops before any record that is left to Next: the last of the batch, one with headers, one whose offset
 	// does not rise or is outside [from, to), and any unusual one. The result of Record is invalid afterwards.
 	Fill(dst []R, from, to int64) int
+	// Prepare fills in the other fields of r from r.Bytes. It ends the use of the current batch.
+	Prepare(r *Range[R, H], work Work)
 }
 
 // Scanner has the fast paths of segment.Scanner: for counting, for pages, and for reading backwards.

@@ -93,6 +93,9 @@ func (c *Cursor) readWindow(floor int64) error {
 			return nil
 		}
 	}
+	if c.takeDecodedBelow(floor) {
+		return nil
+	}
 	from := max(floor, c.window.to-c.window.stride)
 	next, bytes, err := c.walkRange(from, floor)
 	switch {
@@ -220,6 +223,7 @@ func (c *Cursor) decodeEnd(p *piece) {
 func (l *Reader) Backward(ctx context.Context, from int64, opts IterOptions, yield func(record.Record, error) bool) {
 	c := l.Cursor(opts)
 	defer c.Release()
+	c.clones = true
 	if err := c.yieldBackward(ctx, from, yield); err != nil {
 		yield(record.Record{}, fmt.Errorf("backward: %w", err))
 	}
@@ -238,7 +242,7 @@ func (c *Cursor) yieldBackward(ctx context.Context, from int64, yield func(recor
 	for {
 		switch {
 		case c.Prev(ctx):
-			if !yield(c.clone(c.Record()), nil) {
+			if c.cloned && !yield(*c.Record(), nil) || !c.cloned && !yield(c.cloner.clone(c.Record()), nil) {
 				return nil
 			}
 		case c.err != nil && c.skips(c.err):
@@ -255,8 +259,20 @@ func (c *Cursor) yieldBackward(ctx context.Context, from int64, yield func(recor
 	}
 }
 
-// clone copies r. Small records share an allocation, in which an append to one cannot reach another.
-func (c *Cursor) clone(r *record.Record) record.Record {
+// cloner copies records. Small ones share an allocation, in which an append to one cannot reach another.
+type cloner struct {
+	shared     []byte // the last allocation
+	sharedUsed int
+}
+
+func cloneAll(records []record.Record) {
+	var c cloner
+	for i := range records {
+		records[i] = c.clone(&records[i])
+	}
+}
+
+func (c *cloner) clone(r *record.Record) record.Record {
 	k, size := len(r.Key), len(r.Key)+len(r.Value)
 	if size > sharedBytes/4 || r.Headers != nil {
 		return r.Clone()

@@ -9,6 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/base/bound"
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/files/ahead"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -24,23 +25,25 @@ type Cursor struct {
 	singles  run     // from batches of one record
 	pieces   []piece // those that are left of the range that was read backwards, oldest first
 
-	shared     []byte // the last allocation of clone
-	sharedUsed int
+	cloner cloner
 }
 
 // cursorState is the state of a Cursor, without its buffers.
 type cursorState struct {
-	log   *Reader
-	opts  IterOptions
-	floor int64 // steps backwards end at this offset, or at the log start
-	ctx   stepContext
+	log    *Reader
+	opts   IterOptions
+	floor  int64 // steps backwards end at this offset, or at the log start
+	ctx    stepContext
+	clones bool // the caller keeps the records of steps backwards
 
 	records []record.Record // a part of a run; empty unless the cursor is at a record
 	index   int             // of that record
+	cloned  bool            // a worker has cloned these records
 	err     error
 
 	view *View // in which the position is valid; nil before the first seek
 	position
+	sought   int64                    // the offset of the last Seek
 	reported *segment.CorruptionError // the damage that was skipped last, if no record has followed it
 	last     direction                // of the last read
 
@@ -85,6 +88,7 @@ func (l *Reader) Cursor(opts IterOptions) *Cursor {
 func (c *Cursor) Release() {
 	c.notePageEnd()
 	c.iterator.Release()
+	c.walk.scan.Ahead().End()
 	c.cursorState = cursorState{}
 	cursors.Put(c)
 }
@@ -104,6 +108,11 @@ func (c *Cursor) Err() error { return c.err }
 
 // Seek moves to the first record at or above offset.
 func (c *Cursor) Seek(ctx context.Context, offset int64) bool {
+	wentBack := len(c.records) > 0 && c.Record().Offset < c.sought
+	c.sought = offset
+	if wentBack && c.seekFromBelow(ctx, offset) {
+		return true
+	}
 	for {
 		c.adopt(c.log.View.Load())
 		c.place(c.log.OrStart(offset))
@@ -112,6 +121,21 @@ func (c *Cursor) Seek(ctx context.Context, offset int64) bool {
 			return found
 		}
 	}
+}
+
+// seekFromBelow is the fast path of Seek for a caller that has stepped back from its last seek, and probably will again. One
+// look-up then gets the record and a page below it. It reports false unless there is a record at exactly that offset.
+func (c *Cursor) seekFromBelow(ctx context.Context, offset int64) bool {
+	if offset < 0 || offset == math.MaxInt64 {
+		return false
+	}
+	floor := c.floor
+	c.adopt(c.log.View.Load())
+	c.place(offset + 1)
+	c.floor = max(floor, offset+1-turnPage)
+	found := c.step(ctx, backward)
+	c.floor = floor
+	return found && c.Record().Offset == offset
 }
 
 // SeekBefore moves to the last record below offset.
@@ -227,7 +251,7 @@ func (c *Cursor) step(ctx context.Context, d direction) bool {
 	if d != c.last {
 		c.last, c.reported = d, nil
 	}
-	c.records, c.ctx.Context = nil, ctx
+	c.records, c.cloned, c.ctx.Context = nil, false, ctx
 	c.err = c.move(d)
 	if ctx.Err() != nil { // the reader of an offloaded segment may have kept that error for a later step
 		c.ahead = nowhere
@@ -267,7 +291,7 @@ func (c *Cursor) move(d direction) error {
 		if v.Generation == c.view.Generation && !overtaken {
 			return err
 		}
-		c.position, c.reported, c.records = before, reported, nil
+		c.position, c.reported, c.records, c.cloned = before, reported, nil, false
 	}
 }
 
@@ -294,6 +318,11 @@ func (c *Cursor) startAhead(d direction) {
 	c.ahead, c.most = d, firstPage
 	c.seek = firstSeek(c.log.continuesPage(c.low) || c.log.continuesPage(c.high))
 	c.iterator.SetOptions(c.log.decodeOptions(false))
+	opts := ahead.Options{Decode: true, Backward: d == backward}
+	if c.clones {
+		opts.Finish = cloneAll
+	}
+	c.walk.readAhead(opts)
 }
 
 // readForward reads the next run. Without a run or an error, the cursor is at the end.
@@ -329,6 +358,7 @@ func (c *Cursor) readForward() error {
 			return nil
 		case w.err != nil:
 			p.damage = w.err
+		case c.takeDecoded():
 		default:
 			*p = w.piece()
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/engine/lookup"
+	"github.com/seglog/seglog/internal/files/ahead"
 	"github.com/seglog/seglog/record"
 )
 
@@ -26,9 +27,13 @@ func (l *Reader) Records(ctx context.Context, from int64, opts IterOptions, yiel
 	defer w.finish()
 	it := l.Iterator(false)
 	defer PutIterator(it)
-	for w.next() {
-		if !w.yieldRecords(it, yield) || !w.yieldSingles(it, yield) {
-			return
+	w.readAhead(ahead.Options{Decode: true})
+	for more := true; more && w.next(); {
+		v := l.View.Load()
+		if r, first, end := w.decoded(v); r != nil {
+			more = w.yieldDecoded(v, r, first, end, yield)
+		} else {
+			more = w.yieldRecords(it, yield) && w.yieldSingles(it, yield)
 		}
 	}
 }
@@ -38,6 +43,7 @@ func (l *Reader) Batches(ctx context.Context, from int64, opts IterOptions, yiel
 	w := l.walk(ctx, from, opts)
 	defer w.finish()
 	w.whole = true
+	w.readAhead(ahead.Options{})
 	for first := true; w.next(); first = false {
 		if w.err != nil {
 			if !yield(record.Batch{}, w.err) || !w.stepOver() {
@@ -65,6 +71,10 @@ func (w *walk) yieldSingles(it *record.Iterator, yield func(record.Record, error
 		return true
 	}
 	w.leaveBatch()
+	v := w.log.View.Load()
+	if !w.mayUseBuffer(v) {
+		return true
+	}
 	for singles := []byte(nil); ; {
 		if len(singles) == 0 {
 			if singles = w.heldSingles(); len(singles) == 0 {
@@ -73,7 +83,7 @@ func (w *walk) yieldSingles(it *record.Iterator, yield func(record.Record, error
 		}
 		r, size := it.NextSingle(singles)
 		// These checks also hide the CPU stall before r can be copied.
-		if r == nil || r.Offset < w.from || !w.mayUseBuffer(w.log.stepView()) || w.ctx.Err() != nil {
+		if r == nil || r.Offset < w.from || w.log.stepView() != v || w.ctx.Err() != nil {
 			break
 		}
 		w.scan.PassSingle(r.Offset, size)
@@ -92,15 +102,21 @@ func (w *walk) yieldSingles(it *record.Iterator, yield func(record.Record, error
 // heldSingles verifies the next buffered batches of one record. The first call takes only a few, because many
 // iterations end after one page.
 func (w *walk) heldSingles() []byte {
-	limit := min(w.to, w.limit())
-	if w.opts.Time.Limited {
-		limit = min(limit, w.matchesTo)
-	}
+	limit := w.heldLimit()
 	if !w.hadSingles && limit-w.from > firstPage {
 		limit = w.from + firstPage
 	}
 	w.hadSingles = true
 	return w.scan.HeldSingles(limit)
+}
+
+// heldLimit returns the offset from which the walk has to decide about each batch.
+func (w *walk) heldLimit() int64 {
+	limit := min(w.to, w.limit())
+	if w.opts.Time.Limited {
+		return min(limit, w.matchesTo)
+	}
+	return limit
 }
 
 // firstPage is how many offsets an iteration reads ahead before it knows that the caller wants more.

@@ -8,6 +8,7 @@
 //	read.go        raw batches, for fetches
 //	walk.go        the steps from batch to batch, which all iterations share
 //	iterate.go     iterations forwards
+//	decoded.go     the records that workers have decoded for a long iteration
 //	pages.go       when the start of an iteration is a look-up
 //	cursor.go      a cursor, its position, and its steps forwards
 //	backward.go    its steps backwards, and iterations backwards

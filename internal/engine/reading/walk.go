@@ -79,6 +79,7 @@ func (l *Reader) walk(ctx context.Context, from int64, opts IterOptions) *walk {
 // finish returns w to the pool.
 func (w *walk) finish() {
 	w.log.notePageEnd(w.from)
+	w.scan.Ahead().End()
 	walks.Put(w)
 }
 
@@ -367,8 +368,8 @@ func (w *walk) loadHere() error {
 		return ErrStale
 	}
 	w.scan.Extend(s.View().Size)
-	if !w.sealed {
-		w.limitScan(w.log.set(), s)
+	if set := w.log.set(); !w.sealed || set != w.boundIn && set.Has(s) { // after a roll, the fast paths need the new set
+		w.limitScan(set, s)
 	}
 	return w.takeBatch()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/files/ahead"
 	"github.com/seglog/seglog/internal/files/indexfile"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
@@ -50,6 +51,8 @@ func (d *dumper) log(path string, base int64, last bool) error {
 	defer progress.Clear()
 	l.walker.SkipChecksums = d.opts.noVerify
 	l.walker.Reset(f, base, l.seek(f), l.end)
+	l.walker.Ahead().Begin(ahead.Options{})
+	defer l.walker.Ahead().End()
 	for d.left > 0 && l.walker.Next() {
 		if err := app.Interrupted(d.ctx); err != nil {
 			return err
