@@ -48,28 +48,28 @@ func (s *segmentCheck) batch(b record.Batch, pos int64) error {
 // returns the problem that makes the batch unusable, if any.
 func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
 	first, last := b.BaseOffset(), b.LastOffset()
-	flaw := Problem{
+	flaw := Problem{ // only copies are returned, so that a good batch allocates nothing
 		Severity: Damage, File: s.name, Position: pos, Offset: first, Entry: -1, Length: int64(b.Size()),
 	}
 	switch {
 	case last < first:
 		flaw.Kind, flaw.Detail = "bad_header", fmt.Sprintf("the last offset %d is below the first", last)
-		return &flaw, nil
+		return new(flaw), nil
 	case s.last && s.size == nil && pos == s.orderedTo && s.v.log != nil && s.v.log.Misplaced(s.next, first, last+1):
 		flaw.Kind, flaw.Offset = "end_offset", s.next
 		flaw.Detail = fmt.Sprintf("the batch begins at offset %d, but the log's writer has left no such gap before it: its base offset is wrong", first)
-		return &flaw, nil
+		return new(flaw), nil
 	case first < s.base || last-s.base > math.MaxInt32:
 		flaw.Kind = "offset_range"
 		flaw.Detail = fmt.Sprintf("offsets %d to %d do not fit a segment that begins at %d", first, last, s.base)
-		return &flaw, nil
+		return new(flaw), nil
 	case int64(b.Count()) > last-first+1:
 		flaw.Kind, flaw.Detail = "bad_header", fmt.Sprintf("%d records do not fit offsets %d to %d", b.Count(), first, last)
-		return &flaw, nil
+		return new(flaw), nil
 	case s.isMisplacedLast(b, pos):
 		flaw = s.endsElsewhere(pos, last+1, s.v.Clean.EndOffset)
 		flaw.Length = int64(b.Size())
-		return &flaw, nil
+		return new(flaw), nil
 	}
 	s.present = decoded{first: first}
 	if s.v.opts.Quick {
@@ -85,7 +85,7 @@ func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
 		case errors.Is(err, record.ErrUnsupported):
 			flaw.Kind = "bad_codec"
 		}
-		return &flaw, nil
+		return new(flaw), nil
 	}
 	s.present = d
 	s.records += d.count
