@@ -191,7 +191,7 @@ func (l *Log) retryWrite(ctx context.Context, wait bool, write func() (size int,
 			vfs.Relieve()
 			closedFiles = true
 		case l.freedSpaceFor(err):
-		case vfs.IsNoSpace(err) && !usedReserve && l.owner != nil && l.owner.drawOnReserve(err):
+		case vfs.IsNoSpace(err) && !usedReserve && l.owner != nil && l.owner.DrawOnReserve(err):
 			usedReserve = true
 		case errors.Is(err, ErrFull):
 			makeRoom := l.reclaimSpace
@@ -355,9 +355,6 @@ func (l *Log) writeFailedLocked(active *segment.Segment, w *write, err error) er
 			err = fmt.Errorf("%w: %w: %w", err, segment.ErrAppendNotUndone, failed)
 		}
 	}
-	if active.Base() > l.writes.End() { // the segment was created for this set, after a gap
-		err = errors.Join(err, l.withdrawLocked())
-	}
 	if errors.Is(err, segment.ErrAppendNotUndone) {
 		t := l.newTicket()
 		t.AppendResult = w.result()
@@ -369,9 +366,6 @@ func (l *Log) writeFailedLocked(active *segment.Segment, w *write, err error) er
 
 // writtenLocked updates the log's state for a written set, and makes the set visible to readers.
 func (l *Log) writtenLocked(active *segment.Segment, w *write) {
-	if active.Base() > l.writes.End() && l.captureProducersLocked(active.Base()) { // the roll over a gap is final now
-		l.startFlush()
-	}
 	before := l.writes.End()
 	l.queueSyncLocked(before)
 	l.applyLocked(w.producers, w.LastOffset+1)

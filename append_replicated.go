@@ -43,7 +43,8 @@ func (l *Log) SetLeaderEpoch(epoch int32) error {
 // followers and restores. The offsets must increase, and the first offset must be >= the log end. The first batch may
 // begin below it and end above it only if the log is empty, because the leader's start may lie inside a batch, or if
 // the batch is empty, because an erasure joins batches. The log then takes its remaining offsets.
-// Either all batches are written or none is. Read them with ReadLogEnd, because a replica needs the batches of open and
+// Either all batches are written or none is. If the first one skips offsets, an I/O error may leave the log end at it.
+// Read them with ReadLogEnd, because a replica needs the batches of open and
 // aborted transactions too.
 //
 // Unlike a Kafka follower, AppendReplicated refuses a partial batch at the end of b. It also refuses

@@ -73,11 +73,11 @@ func (p *partition) CheckpointState() checkpoint.State {
 	return p.dir.checkpoints.State(p.checkpointed)
 }
 
-func (p *partition) lowerCheckpoints(filesEnd, offset int64) error {
+func (p *partition) LowerEnd(filesEnd, offset int64) error {
 	return p.dir.checkpoints.LowerEnd(p.checkpointed, filesEnd, offset)
 }
 
-func (p *partition) lowerStart(offset int64) error {
+func (p *partition) LowerStart(offset int64) error {
 	return p.dir.checkpoints.LowerStart(p.checkpointed, offset)
 }
 

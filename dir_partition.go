@@ -324,7 +324,7 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 		err = p.dir.ledger().RecordLoss(p.String(), 0)
 	}
 	if returned && err == nil { // the checkpoints describe the log that had taken its place
-		err = errors.Join(p.lowerCheckpoints(0, 0), p.lowerStart(0))
+		err = errors.Join(p.LowerEnd(0, 0), p.LowerStart(0))
 	}
 	if err != nil {
 		return nil, err

@@ -146,9 +146,9 @@ func (p *partition) admitBytes(n int) error {
 	return p.dir.reserve.Admit(n)
 }
 
-// drawOnReserve handles an append that failed for lack of space, and reports whether to try it once more.
+// DrawOnReserve handles an append that failed for lack of space, and reports whether to try it once more.
 // The second attempt is refused unless the append may use the reserve.
-func (p *partition) drawOnReserve(cause error) bool {
+func (p *partition) DrawOnReserve(cause error) bool {
 	if p.dir.reserve == nil || errors.Is(cause, upkeep.ErrReserved) {
 		return false
 	}

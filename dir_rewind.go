@@ -64,8 +64,8 @@ func (d *Dir) ledger() rewound.Ledger {
 
 func (p *partition) tracker() *rewound.Tracker { return &p.rewinds }
 
-// hasCoordinators reports whether a coordinator may have stored anything in the Dir.
-func (p *partition) hasCoordinators() bool {
+// HasCoordinators reports whether a coordinator may have stored anything in the Dir.
+func (p *partition) HasCoordinators() bool {
 	return slices.ContainsFunc(p.dir.all(), func(other *partition) bool {
 		if !other.hasCoordinator() {
 			return false

@@ -382,7 +382,7 @@ func (e *erasing) begin(from int64) error {
 // The segments are tiered again.
 func (l *Log) untierFrom(offset int64) error {
 	return l.maintaining(func(v *view) error {
-		if list := v.Remote.Below(max(offset, v.LocalStart())); list != v.Remote || l.tiers.unsaved.Load() {
+		if list := v.Remote.Below(max(offset, v.LocalStart())); list != v.Remote {
 			return l.saveRemote(list)
 		}
 		return nil

@@ -132,7 +132,7 @@ var (
 	// INVALID_TIMESTAMP (32).
 	ErrInvalidTimestamp = errors.New("timestamp out of range")
 	// ErrCommitted: a truncation that was not forced would remove committed records. See Log.TruncateTo.
-	ErrCommitted = errors.New("below the high watermark")
+	ErrCommitted = fault.ErrCommitted
 	// ErrCompactionAborted: during a compaction the log was truncated, records were removed from its
 	// beginning, or compaction was turned off for its topic. The work completed so far is kept; call
 	// Compact again.

@@ -84,7 +84,7 @@ func (l *Log) findHanging(chosen func(Transaction) bool) error {
 	if _, found := l.findAbandoned(func(now Transaction) bool { return now == t }); willEnd || !found {
 		return nil
 	}
-	stored, err := l.hasCoordinators()
+	stored, err := l.files.HasCoordinators()
 	return &HangingTransactionError{Transaction: t, Dir: l.files.Path, mayHaveCoordinator: !running && (stored || err != nil)}
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/engine/rewrite"
 	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -226,6 +227,14 @@ func (l *Log) fail(cause error) error {
 	return l.failLocked(cause)
 }
 
+// failIfUnknown calls fail if a change may or may not be on disk. It returns any other error as it is.
+func (l *Log) failIfUnknown(err error) error {
+	if errors.Is(err, vfs.ErrUnknownOutcome) {
+		return l.fail(err)
+	}
+	return err
+}
+
 // arrivals wakes goroutines that wait for any change of the log, or for an offset.
 type arrivals struct {
 	waiting.Signal
@@ -253,7 +262,6 @@ type dirServices interface {
 	closeExcessFiles(wait bool) (tooMany bool)
 	freeSpace() (some bool)
 	admitBytes(n int) error
-	drawOnReserve(cause error) (retry bool)
 	maintains() bool
 	retentionPaused() bool
 	limitsRemovals() bool
@@ -261,14 +269,11 @@ type dirServices interface {
 	emptyJournal() error
 	removeDeletedPartitions() (last time.Time, _ error)
 
-	// The following methods keep the directory's checkpoints consistent with the log.
-	lowerCheckpoints(filesEnd, offset int64) error
-	lowerStart(offset int64) error
+	// compacted writes the directory's cleaner checkpoint.
 	compacted()
 
 	// The following methods tell consumers and coordinators of a truncation or a loss.
 	tracker() *rewound.Tracker
-	hasCoordinators() bool
 	truncated(end int64) error
 	announceRewinds(wait bool) error
 

@@ -215,19 +215,10 @@ type tiers struct {
 
 	opening  *tier.List                // the stored list, until the open has added it to the view
 	recorded atomic.Pointer[tier.List] // the list in the store's newest point
-	unsaved  atomic.Bool               // the file seglog.tiers, or the start in the state, may differ from the view
 
 	// replaces says that the store may still have a deleted partition of this name. compared says that the
 	// open has compared the log with its copy in the claimed store.
 	replaces, compared bool
-
-	// marked says that the marker of offloaded segments exists, unless its last change has failed. The
-	// maintain lock guards both fields.
-	marked, markerInDoubt bool
-	// shortened says that an unsaved list may lack segments of the view. The maintain lock guards it.
-	shortened bool
-	// unpublished is the highest start that a failed deletion may have left in the state. The maintain lock guards it.
-	unpublished int64
 
 	failed atomic.Pointer[error] // why the last round of tiering has failed
 	asked  atomic.Bool           // the next round must not skip anything

@@ -128,7 +128,7 @@ func (l *Log) open() (opened *Log, err error) {
 		err = o.compare(nil) // the store is claimed only now
 	}
 	if err == nil && o.toRecover != nil {
-		err = l.unlessFullAndUnused(l.files.RecordMissingJournal(o.endsAt))
+		err = l.files.UnlessFullAndUnused(l.files.RecordMissingJournal(o.endsAt))
 	}
 	if err == nil {
 		if err = o.inDoubt(l.files.Prepare(o.found, o.apply)); err != nil && o.toRecover != nil { // a sync may have failed
@@ -547,7 +547,7 @@ func (l *Log) restoreWatermark() {
 // markCleanLocked writes the clean-close state, so that the next open need not read the log.
 func (l *Log) markCleanLocked(active *segment.Segment) error {
 	end := l.writes.End()
-	_ = l.files.ListSealed(l.set().From, active.Base(), active.Base()) // the next open lists them too
+	_ = l.files.ListSealed(l.set().From, active.Base()) // the next open lists them too
 	l.files.NoteAbortedSums(active)
 	clean := l.files.CleanClose(active.Base(), end, active.End())
 	err := l.files.ChangeState(func(st *checkpoint.State) {

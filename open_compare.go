@@ -272,7 +272,7 @@ func (l *Log) applyRewinds(crashed bool) error {
 	all, err := l.files.Rewinds().Pending(l.writes.End())
 	if err == nil && len(all) > 0 {
 		all, err = l.files.Rewinds().LowerTruncations(l.writes.End())
-		err = l.unlessFullAndUnused(err)
+		err = l.files.UnlessFullAndUnused(err)
 	}
 	if err != nil {
 		return err
@@ -293,7 +293,7 @@ func (l *Log) applyRewinds(crashed bool) error {
 			}
 		}
 		if r.AwaitsDirectory() && l.files.Root() != "" {
-			if err := l.passToDirectory(r); err != nil {
+			if err := l.files.PassRewind(r); err != nil {
 				return err
 			}
 		}
@@ -312,17 +312,6 @@ func (l *Log) applyRewinds(crashed bool) error {
 		doubtBelow = 0
 	}
 	return l.limitDoubtLocked(doubtBelow)
-}
-
-// passToDirectory gives the log directory a rewind that the log has kept for it.
-func (l *Log) passToDirectory(r rewound.Rewind) error {
-	if !r.Truncated {
-		return l.unlessFullAndUnused(l.addRewind(r))
-	}
-	if err := errors.Join(l.lowerCheckpoints(r.End, r.End), l.lowerStart(l.files.State.LogStartOffset)); err != nil {
-		return err
-	}
-	return l.storeTruncation(func() (rewound.Rewind, bool) { return r, true })
 }
 
 // tracked is a partition's log, as the partition's rewound.Tracker uses it.

@@ -9,6 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/durability"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/recovery"
+	"github.com/seglog/seglog/internal/engine/removal"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/producerstate"
@@ -67,7 +68,7 @@ func (l *Log) rewindIfCut(p *recovery.Plan) error {
 	}
 	l.recovery.Rewound = true
 	end := max(p.End(), l.files.State.LogStartOffset)
-	return l.unlessFullAndUnused(l.files.Rewinds().RecordLoss(end))
+	return l.files.UnlessFullAndUnused(l.files.Rewinds().RecordLoss(end))
 }
 
 func (l *Log) recoverSegment(p *recovery.Plan, segments []*segment.Segment, i int) (r segment.Recovery, err error) {
@@ -172,10 +173,7 @@ func (l *Log) knownGaps(end int64) int64 {
 // must run after the segments were listed: a writer in another process adds a segment to the list before
 // it removes the segment's files.
 func (l *Log) readRemote(found logfiles.Segments) (*tier.List, error) {
-	list, err := tier.ReadList(l.opts.FS, l.files.Path)
-	if list != nil && l.files.Manifest().Deleted < list.End() { // the file may be older
-		list = list.From(l.files.Manifest().Deleted)
-	}
+	list, err := removal.ReadTiers(l.opts.FS, l.files.Path, l.files.Manifest())
 	if l.tiers.cache == nil && l.opts.Remote.Store == nil && l.lacksLocally(list, found) {
 		return nil, &NeedsStoreError{Path: l.files.Path, Store: list.Store}
 	}
@@ -202,10 +200,8 @@ func (l *Log) adoptRemote(stored *tier.List) error {
 	if st := l.files.State; stored == nil && st.Offloaded && st.LogStartOffset > 0 && !(l.opts.ReadOnly && l.files.LockedElsewhere()) {
 		l.files.NoteMissing(OffsetRange{Next: st.LogStartOffset})
 	}
-	if stored == nil && l.opts.ReadOnly {
-		return nil
-	} else if stored == nil {
-		return l.recordOffloaded(false)
+	if m := l.files.Manifest(); stored == nil && m.Deleted == 0 && !m.Offloaded && !l.files.State.Offloaded {
+		return nil // it has never had a list
 	}
 	// Only sealed segments can have a remote copy. The list may have more if a repair has shortened the log,
 	// or if the writer has rolled since this reader listed the segments.
@@ -230,7 +226,11 @@ func (l *Log) adoptRemote(stored *tier.List) error {
 		return nil
 	}
 	l.warnOfSnapshot(l.restoreFirstSnapshot())
-	err := l.settleRemoteFiles(list != stored)
+	v = l.view.Load()
+	err := l.files.Removal().SettleTiers(list, v.Start, v.LocalStart())
+	if err == nil {
+		err = l.files.SaveState()
+	}
 	if vfs.IsNoSpace(err) { // a log must open on a full disk
 		return nil
 	}
@@ -256,23 +256,4 @@ func (l *Log) restoreFirstSnapshot() error {
 		return err
 	}
 	return l.writeSnapshots(base)
-}
-
-// settleRemoteFiles completes the changes of the list and the marker that a crash has interrupted.
-func (l *Log) settleRemoteFiles(changed bool) (err error) {
-	v := l.view.Load()
-	l.tiers.marked, err = tier.HasOffloadedFile(l.opts.FS, l.files.Path)
-	if err != nil {
-		return err
-	}
-	if changed || l.tiers.marked != v.Offloads() {
-		err = l.writeRemote(v.Remote)
-	}
-	if err == nil {
-		err = l.recordOffloaded(v.Offloads())
-	}
-	if err == nil {
-		err = l.saveStart(v.Start)
-	}
-	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/recovery"
+	"github.com/seglog/seglog/internal/engine/removal"
 	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -141,12 +142,17 @@ func (l *Log) reopen() (*Log, error) {
 	return l.openAgain(producers)
 }
 
+// maxOvertaken is how often a reader begins again because a truncation has overtaken it. Beside a writer that keeps
+// truncating, it then takes the records that it has found, and the next refresh reports their removal.
+const maxOvertaken = 4
+
 // openAgain opens a read-only log on the same directory, and loads its producers if producers is
 // set. It retries if a writer in another process removes or truncates files meanwhile.
 func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
-	wasCut := false
+	wasCut, overtaken := false, 0
 	l.files.Retry(func() bool {
 		opts := l.opts
+		opts.FS = removal.WithoutView(opts.FS)
 		_, pinned := opts.FS.(*logfiles.Pinned)
 		splitting := func() bool { return !pinned && journal.HasTail(l.opts.FS, l.files.Path) }
 		wasSplitting := splitting()
@@ -170,6 +176,10 @@ func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 		}
 		if err == nil && len(fresh.recovery.Cut) > 0 && !pinned && !wasCut { // a whole split may have passed meanwhile
 			wasCut = true
+			err = errStale
+		}
+		if err == nil && !pinned && overtaken < maxOvertaken && fresh.files.EndHasMoved() {
+			overtaken++
 			err = errStale
 		}
 		if err == nil {
@@ -218,7 +228,11 @@ func (l *Log) retireAll() error {
 // openReadOnly opens the log's files without changing them. The argument `earlier` has the segments
 // of the last refresh, or is nil.
 func (l *Log) openReadOnly(earlier *segmentset.Set) error {
-	found, err := l.files.Survey(earlier.Bases()...)
+	if err := l.files.ReadAsReader(); err != nil {
+		return err
+	}
+	l.opts.FS = l.files.FS
+	found, err := l.files.Resurvey(earlier.Bases()...)
 	if err != nil {
 		return err
 	}
@@ -273,9 +287,8 @@ func (l *Log) noteLostLast(found logfiles.Segments) error {
 	return err
 }
 
-// openEmpty opens a read-only log that has no segments. That happens during a full truncation, which
-// removes the old segments before it creates the new segment; the state file then has the new log
-// start. Without a state file, openEmpty returns ErrNotALog.
+// openEmpty opens a read-only log that has no segments. A release before 0.11.0 left that during a full
+// truncation; the state file then has the new log start. Without a state file, openEmpty returns ErrNotALog.
 func (l *Log) openEmpty(remote *tier.List) error {
 	if err := l.files.ReadState(); err != nil {
 		return err

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/seglog/seglog/internal/engine/durability"
-	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
@@ -113,11 +112,14 @@ func (l *Log) finishRemoval() error {
 	return err
 }
 
+// saveStart records the first local offset in the manifest, and then in the state.
 func (l *Log) saveStart(start int64) error {
-	if l.files.StateNow().LogStartOffset >= start {
-		return l.files.SaveManifest()
+	if l.files.StateNow().LogStartOffset < start {
+		if err := l.files.RecordStart(start); err != nil {
+			return err
+		}
 	}
-	return l.files.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = max(st.LogStartOffset, start) })
+	return errors.Join(l.files.SaveManifest(), l.files.SaveState())
 }
 
 // takeOffDisk deletes the files of the segments in `gone`, which end at the offset `start`. If the

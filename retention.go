@@ -38,7 +38,8 @@ type maintaining struct {
 // become unreadable. An offset below 0 or above the high watermark gives an *OffsetError.
 //
 // DeleteBefore returns when the new log start is on disk. That costs one sync of the records below
-// offset and one sync of the state file, regardless of how much you delete.
+// offset and one sync of the manifest, regardless of how much you delete. After an error the start is the old one,
+// unless the log has failed (ErrFailed) or the disk is full.
 //
 // Segments entirely below the new start are removed in the background; a Dir first waits for
 // Options.FileDeleteDelay. The active segment is kept, unless you call Roll first. If the disk is
@@ -107,7 +108,7 @@ func (l *Log) removeUnreadable() bool {
 }
 
 // deleteBefore saves the new log start and detaches the segments below it. On a full disk it removes
-// the segments first, to free space for the state file. If the new start equals the first segment's
+// the segments first, to free space for the manifest. If the new start equals the first segment's
 // base offset, a failure to save it for lack of space is harmless, unless a store has those segments.
 func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	l.maintain.Lock()
@@ -182,6 +183,43 @@ func (l *Log) syncAndMoveStart(offset int64) error {
 		return err
 	}
 	return l.moveStart(offset)
+}
+
+// moveStart commits a higher log start, and then publishes it. The caller holds the maintain lock.
+func (l *Log) moveStart(offset int64) error {
+	files, old := l.files.Removal(), l.view.Load()
+	if err := files.MoveStart(offset, max(offset, old.LocalStart()), old.Remote != nil); err != nil {
+		return l.failIfUnknown(err)
+	}
+	l.publish(func(v *view) {
+		v.Start, v.Remote = max(v.Start, offset), v.Remote.From(offset)
+		if !v.Offloads() {
+			v.Local = 0
+		}
+	})
+	l.raiseStart(l.logStart())
+	// The state and the list only repeat the manifest, so their next writes may make up for an error.
+	if old.Remote == nil {
+		l.schedule(taskState, func() { _ = l.files.SaveState() })
+		return nil
+	}
+	_ = l.files.SaveState()
+	if err := l.writeRemote(l.view.Load().Remote); errors.Is(err, vfs.ErrUnknownOutcome) {
+		return l.fail(err)
+	} else if err != nil {
+		l.tiers.failed.Store(&err) // health reports it, and tiering tries again
+	}
+	return nil
+}
+
+// raiseStart passes a new log start to the producer state and the leader epochs, and wakes readers
+// that wait below it.
+func (l *Log) raiseStart(offset int64) {
+	l.arrivals.announce()
+	l.append.Lock()
+	defer l.append.Unlock()
+	l.producers.OnLogStart(offset)
+	l.epochs.DropBefore(offset)
 }
 
 // mayMaintain returns the reason why files may not be removed or replaced, or nil.

@@ -3,14 +3,11 @@ package seglog
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/retention"
-	"github.com/seglog/seglog/internal/files/checkpoint"
-	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -60,155 +57,34 @@ func (l *Log) overtakeShipping() bool {
 }
 
 // The following functions keep the list of remote segments consistent with the log, and remove local copies.
-// Their callers hold the maintain lock, unless a comment says otherwise.
-//
-// While a log has remote segments, seglog.tiers has its log start, and seglog.state has the local start.
-// So recovery needs to know nothing of tiers.
+// Their callers hold the maintain lock, unless a comment says otherwise. Package removal decides what they write.
 
-// saveRemote writes the list of remote segments, and then publishes it. If the list starts later than the
-// log, or leaves no offloaded segment, the log start moves.
-func (l *Log) saveRemote(list *tier.List) error {
-	err := l.writeRemote(list)
-	if err == nil {
-		l.publishRemote(list)
-	}
-	return err
-}
+// saveRemote writes and publishes a list that has all offloaded segments.
+func (l *Log) saveRemote(list *tier.List) error { return l.failIfUnknown(l.writeRemote(list)) }
 
+// writeRemote is saveRemote for a caller that fails the log itself.
 func (l *Log) writeRemote(list *tier.List) error {
-	if err := l.files.CheckPath(); err != nil {
-		return err
-	}
-	l.tiers.shortened = l.mayLackRemote()
-	if l.tiers.unsaved.Swap(true) || l.tiers.unpublished > 0 { // after an error the file may hold either list
-		if err := l.undoUnpublishedStart(list); err != nil {
-			return err
-		}
-	}
-	if list == nil { // a marker without a list means damage
-		if err := l.setMarker(false); err != nil {
-			return err
-		}
-	}
-	err := tier.WriteList(l.opts.FS, l.files.Path, list)
-	if listed := l.view.Load().Remote.Len(); list.Len() < listed && (err == nil || !l.listsAtLeast(listed)) {
-		l.tiers.shortened = true
-	}
-	if err != nil {
-		return err
-	}
-	if list != nil && list.Start != l.files.Manifest().Deleted {
-		l.files.Note(manifest.Delete(list.Start))
-	}
-	if err := l.setMarker(l.view.Load().OffloadsIn(list)); err != nil {
-		return err
-	}
-	l.tiers.unsaved.Store(false)
-	return nil
-}
-
-// undoUnpublishedStart writes the state again before `list` is written. The state may have the start of a failed
-// deletion, which the next open would take for the end of the offloaded segments. A full disk is an error only if the list
-// does not reach that start.
-func (l *Log) undoUnpublishedStart(list *tier.List) error {
-	err := l.files.ChangeState(func(*checkpoint.State) {})
-	if err == nil {
-		l.tiers.unpublished = 0
-	} else if hole := tier.Hole(list, l.tiers.unpublished, 0); vfs.IsNoSpace(err) && hole.First >= hole.Next {
-		return nil
+	err := l.files.Removal().WriteTiers(list, l.view.Load().Offloads())
+	if err == nil && list != l.view.Load().Remote {
+		l.publish(func(v *view) { v.Remote = list })
 	}
 	return err
 }
 
-// listsAtLeast reports whether the list on disk is known to have that many segments.
-func (l *Log) listsAtLeast(segments int) bool {
-	list, err := tier.ReadList(l.opts.FS, l.files.Path)
-	return err == nil && list.Len() >= segments
-}
-
-// mayLackRemote reports whether a failed change may have left a list on disk that lacks segments of the view.
-func (l *Log) mayLackRemote() bool { return l.tiers.unsaved.Load() && l.tiers.shortened }
-
-// setMarker creates or removes the marker of offloaded segments.
-func (l *Log) setMarker(marked bool) error {
-	t, change := &l.tiers, tier.RemoveOffloadedFile
-	if marked == t.marked && !t.markerInDoubt {
-		return nil
-	} else if marked {
-		change = tier.CreateOffloadedFile
-	}
-	var err error
-	if !marked {
-		err = l.recordOffloaded(false)
-	}
-	if err == nil {
-		err = change(l.opts.FS, l.files.Path)
-	}
-	if err == nil && marked {
-		err = l.recordOffloaded(true)
-	}
-	t.marked, t.markerInDoubt = marked, err != nil
-	return err
-}
-
-// recordOffloaded repeats the marker in the log's state, so that the loss of both the marker and the list is
-// not taken for a deletion.
-func (l *Log) recordOffloaded(offloaded bool) error {
-	if l.files.StateNow().Offloaded == offloaded {
-		return nil
-	}
-	return l.files.ChangeState(func(st *checkpoint.State) { st.Offloaded = offloaded })
-}
-
-func (l *Log) publishRemote(list *tier.List) {
-	l.publish(func(v *view) {
-		if v.OffloadsIn(list) {
-			v.Start = max(v.Start, list.Start)
-		} else {
-			v.Start, v.Local = v.LocalStart(), 0
-		}
-		v.Remote = list
-	})
-}
-
-// dropRemoteBelow removes the remote segments below a new log start, for retention. The list on disk must
-// change first. Otherwise a crash could bring back segments whose objects the clean-up has removed.
+// dropRemoteBelow moves the log start past the remote segments that retention removes.
 //
-// Retention must be able to remove local segments on a full disk. If no offloaded segment remains,
+// Retention must be able to remove local segments on a disk that refuses even that write. If no segment is offloaded,
 // dropRemoteBelow then removes the whole list, which needs no space. The segments are tiered again later.
 func (l *Log) dropRemoteBelow(start int64) error {
 	v := l.view.Load()
-	list := v.Remote.From(start)
-	if list == v.Remote && !l.tiers.unsaved.Load() {
+	if v.Remote == nil {
 		return nil
 	}
-	err := l.saveRemote(list)
-	if vfs.IsNoSpace(err) && list != nil && !v.OffloadsIn(list) {
+	err := l.moveStart(min(start, max(v.Remote.End(), v.LocalStart()))) // later records may not be synced yet
+	if vfs.IsNoSpace(err) && !errors.Is(err, ErrFailed) && !v.Offloads() {
 		err = l.saveRemote(nil)
 	}
 	return err
-}
-
-// truncateRemote removes the remote segments that a truncation to offset affects. It must run before any
-// local file changes. The caller also holds the append lock.
-func (l *Log) truncateRemote(offset int64) error {
-	v := l.view.Load()
-	list := v.Remote.Below(offset)
-	if offset <= v.Start {
-		list = nil
-	}
-	if list == v.Remote && !l.tiers.unsaved.Load() {
-		return nil
-	}
-	return l.saveRemote(list)
-}
-
-// refuseOffloaded returns an error if a truncation to offset would have to shorten an offloaded segment.
-func refuseOffloaded(v *view, offset int64) error {
-	if v.Start < offset && offset < v.LocalStart() {
-		return fmt.Errorf("%w: the local segments begin at offset %d", ErrOffloaded, v.LocalStart())
-	}
-	return nil
 }
 
 // bothTiers describes the offloaded segments and then the local segments to the retention planner.
@@ -261,7 +137,6 @@ func (l *Log) detachFromBoth(v *view, chosen []retention.Segment) (res Retention
 		if err := l.dropRemoteBelow(chosen[res.Segments-1].Next); err != nil {
 			return RetentionResult{}, err
 		}
-		l.raiseStart(l.logStart())
 	}
 	local, err := l.detach(v.Set, chosen[res.Segments:])
 	res.Segments, res.Bytes = res.Segments+local.Segments, res.Bytes+local.Bytes
@@ -350,13 +225,8 @@ func (l *Log) planOffload(ctx context.Context) (copies []*tier.Segment, local in
 
 // offloadBelow makes readers use the remote copies below the offset `local`, and removes the local files.
 func (l *Log) offloadBelow(local int64) error {
-	if l.mayLackRemote() { // the next open needs the list to find the offloaded records
-		if err := l.saveRemote(l.view.Load().Remote); err != nil {
-			return err
-		}
-	}
-	if err := l.setMarker(true); err != nil {
-		return err
+	if err := l.files.Removal().Offload(l.logStart(), local); err != nil {
+		return l.failIfUnknown(err)
 	}
 	l.publish(func(v *view) { v.Local = local })
 	res, err := l.removeOffloaded()

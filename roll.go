@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/engine/durability"
+	"github.com/seglog/seglog/internal/engine/removal"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/files/producerstate"
@@ -52,6 +53,11 @@ func (l *Log) maybeRollLocked(set *segment.Set, first int64) error {
 	case !active.Fits(set.LastOffset):
 	default:
 		return nil
+	}
+	if first > active.NextOffset() {
+		if err := l.files.Removal().TrySegment(first, l.segmentOptions(), set.Bytes); err != nil {
+			return err
+		}
 	}
 	return l.rollLocked(first)
 }
@@ -94,10 +100,6 @@ func (l *Log) rollLocked(base int64) error {
 	if err := l.writePendingStateLocked(); err != nil {
 		return err
 	}
-	l.reader.EndBlock()
-	if l.producers.transactional {
-		old.Hooks().KeepAborted()
-	}
 	if base != old.NextOffset() {
 		return l.rollAfterGapLocked(old, base)
 	}
@@ -109,19 +111,28 @@ func (l *Log) rollLocked(base int64) error {
 	l.writes.MarkDirDirty()
 	next, err := l.nextSegmentLocked(base)
 	if errors.Is(err, segment.ErrAppendNotUndone) {
-		return l.cannotRollLocked(err)
+		return l.failUnlessFullLocked(err)
 	}
 	if err != nil {
 		return err
 	}
-	if err := old.Seal(); err != nil {
-		return l.cannotRollLocked(errors.Join(err, next.Discard()))
+	if err := l.sealLocked(old); err != nil {
+		return l.failUnlessFullLocked(errors.Join(err, next.Discard()))
 	}
 	l.writes.Seal(old)
 	l.activateLocked(next)
 	l.captureProducersLocked(base)
 	l.startFlush()
 	return nil
+}
+
+// sealLocked makes the active segment refuse appends.
+func (l *Log) sealLocked(s *segment.Segment) error {
+	l.reader.EndBlock()
+	if l.producers.transactional {
+		s.Hooks().KeepAborted()
+	}
+	return s.Seal()
 }
 
 // captureProducersLocked copies the producer state, which covers the offsets below base, into a
@@ -145,109 +156,107 @@ func (l *Log) activateLocked(next *segment.Segment) {
 	l.drawJitterLocked()
 }
 
-// cannotRollLocked handles the error of a roll that was undone. A full disk (no space for an
+// failUnlessFullLocked handles the error of a step that was undone. A full disk (no space for an
 // index's closing entry, for example) leaves the files in a known state, so the log stays writable.
 // Any other error fails the log, because only recovery can determine what is on disk.
-func (l *Log) cannotRollLocked(err error) error {
+func (l *Log) failUnlessFullLocked(err error) error {
 	if vfs.IsNoSpace(err) && !errors.Is(err, segment.ErrAppendNotUndone) {
 		return err
 	}
 	return l.failLocked(err)
 }
 
-// rollAfterGapLocked starts a segment whose base is above the end of the old segment. It first makes
-// everything durable and moves the recovery point to base. Otherwise recovery would find a gap above
-// the recovery point, and conclude that a power loss had dropped the end of the old segment. Gaps are
-// rare: they come from replicated batches that skip offsets, and from truncation inside a batch that
-// cannot be split.
+// rollAfterGapLocked starts a segment whose base is above the end of the old segment. The manifest commits that, as it
+// does a truncation. Otherwise recovery would conclude that a power loss had dropped the end of the old segment. Such
+// gaps come from replicated batches that skip offsets.
 func (l *Log) rollAfterGapLocked(old *segment.Segment, base int64) error {
-	if err := errors.Join(l.writeTailLocked(), l.writeAgainLocked()); err != nil {
+	files := l.files.Removal()
+	if err := l.flushBeforeGapLocked(old.Base()); err != nil {
 		return err
 	}
-	if err := old.Seal(); err != nil {
-		return l.cannotRollLocked(err)
+	if err := l.sync.journal.Release(base); err != nil {
+		return l.failLocked(err)
 	}
-	var err error
-	for _, s := range append(l.writes.Sealed(), old) {
+	p := removal.PlanRoll(old, base)
+	err := l.sealBeforeGapLocked(old)
+	if err == nil {
+		err = files.Commit(p)
+	}
+	if err != nil && !errors.Is(err, vfs.ErrUnknownOutcome) {
+		if failed := l.reactivate(old); failed != nil {
+			return l.failLocked(errors.Join(err, failed))
+		}
+		return err
+	}
+	if err == nil {
+		err = files.Complete(p, func() error { return l.beginAfterGapLocked(old, p) }, func(st *checkpoint.State) { l.passGap(st, p) })
+	}
+	if err != nil {
+		return l.failLocked(err)
+	}
+	// The log ends after the gap, even if the write that has caused the roll fails.
+	l.snapshotAfterGapLocked()
+	l.applyLocked(nil, base)
+	l.reader.AppendedTimes(manifest.NoTimes(l.writes.End(), base), 0)
+	l.writes.Wrote(l.set().Active, base, 0)
+	l.advanced()
+	return nil
+}
+
+// flushBeforeGapLocked makes all records durable, and lists the segments below the one that a gap will follow.
+func (l *Log) flushBeforeGapLocked(last int64) error {
+	err := errors.Join(l.writeTailLocked(), l.writeAgainLocked())
+	if err != nil {
+		return err
+	}
+	for _, s := range l.writes.Sealed() {
 		err = errors.Join(err, trimmed(s))
 	}
 	if err == nil {
 		// A group commit may be syncing some of these segments right now. A second fsync is harmless.
 		err = l.syncFiles(durability.Sync{Segments: l.writes.Unsynced(), Dir: true})
 	}
-	if err == nil {
-		err = l.sync.journal.Release(base)
-	}
 	if err != nil {
 		return l.failLocked(err)
 	}
-	// List the gap before its segment exists. An open drops a listed gap that has no segment, but takes a
-	// segment after an unlisted gap for a loss.
-	var next *segment.Segment
-	err = l.files.ListSealed(l.set().From, old.NextOffset(), base)
-	if err == nil {
-		next, err = l.nextSegmentLocked(base)
-	}
-	if err == nil {
-		// Fsync the directory first, or the recovery point could refer to a file that a crash
-		// loses.
-		err = l.opts.FS.SyncDir(l.files.Path)
-	}
-	raised := err == nil
-	if raised {
-		err = l.files.ChangeState(func(st *checkpoint.State) {
-			st.RecoveryPoint = max(st.RecoveryPoint, base)
-			st.KnownGaps = max(st.KnownGaps, base)
-			st.Producers = st.Producers || l.producers.any
-		})
-	}
-	if err != nil {
-		return l.cannotRollLocked(errors.Join(err, l.unrollLocked(old, next, raised)))
-	}
-	l.activateLocked(next)
+	_ = l.files.ListSealed(l.set().From, last) // the commit writes these lines again
 	return nil
 }
 
-// withdrawLocked undoes rollAfterGapLocked when the write that caused the roll has failed. The next
-// append goes to the log end, which is below the new segment's base.
-func (l *Log) withdrawLocked() error {
-	all := l.set().Slice()
-	n := len(all) - 1
-	l.publishSegments(all[:n])
-	return l.unrollLocked(all[n-1], all[n], true)
+// sealBeforeGapLocked seals and trims a segment, because the recovery point is about to pass it. Only a full disk can
+// leave the segment in a known state.
+func (l *Log) sealBeforeGapLocked(s *segment.Segment) error {
+	err := l.sealLocked(s)
+	if vfs.IsNoSpace(err) {
+		return err
+	} else if err == nil {
+		err = trimmed(s)
+	}
+	return vfs.UnknownOutcome(err)
 }
 
-// unrollLocked removes the segment that was started after a gap, if it was created, and reactivates
-// the old segment. It lowers the recovery point first. If the process crashes after that step,
-// recovery treats the gap as a lost tail (although nothing was lost) and not as an intended gap. If the
-// disk may have the `raised` recovery point, and that cannot be lowered, the gap and the segment must stay, or they
-// would look like a loss.
-func (l *Log) unrollLocked(old, next *segment.Segment, raised bool) error {
-	end := l.writes.End()
-	lower := func(st *checkpoint.State) { st.RecoveryPoint = min(st.RecoveryPoint, end) }
-	err := l.files.ChangeState(lower)
-	full := vfs.IsNoSpace(err) && !raised
-	if (err == nil || full) && l.files.Manifest().End() > old.Base() {
-		if failed := l.files.RecordEdits(manifest.Unlist(old.Base())); failed != nil {
-			err, full = failed, vfs.IsNoSpace(failed)
-		}
-	}
-	if next != nil && (err == nil || full) {
-		err = next.Remove()
-	}
-	if full && err == nil {
-		err = l.files.ChangeState(lower) // the removal has freed space
-	}
+// beginAfterGapLocked creates the segment that follows a committed gap.
+func (l *Log) beginAfterGapLocked(old *segment.Segment, p *removal.Plan) error {
+	next, err := l.createSegment(p.Offset)
 	if err == nil {
-		err = l.reactivate(old)
+		l.files.ListBeforeGap(old, p.NewEnd)
+		l.activateLocked(next)
 	}
-	if err != nil && next != nil {
-		err = errors.Join(err, next.Retire())
+	return err
+}
+
+// passGap moves the recovery point to the segment after a new gap, if there is one.
+func (l *Log) passGap(st *checkpoint.State, p *removal.Plan) {
+	if p.HasGap() {
+		st.RecoveryPoint, st.Producers = max(st.RecoveryPoint, p.Offset), st.Producers || l.producers.any
 	}
-	if err != nil {
-		return fmt.Errorf("%w: %w", segment.ErrAppendNotUndone, err)
+}
+
+// snapshotAfterGapLocked queues the producer snapshot for an empty active segment that follows a gap.
+func (l *Log) snapshotAfterGapLocked() {
+	if l.captureProducersLocked(l.set().Active.Base()) {
+		l.startFlush()
 	}
-	return nil
 }
 
 // trimmed calls s.Trim on a sealed segment. It is not an error if retention has removed the segment
@@ -356,6 +365,7 @@ const (
 	taskFlush = iota
 	taskRecoveryPoint
 	taskTimes
+	taskState
 	taskKinds
 )
 
@@ -455,7 +465,7 @@ func (l *Log) listSealed(base int64) error {
 			return l.fail(err)
 		}
 	}
-	_ = l.files.ListSealed(l.set().From, base, base) // the next write of the manifest repeats this one
+	_ = l.files.ListSealed(l.set().From, base) // the next write of the manifest repeats this one
 	return nil
 }
 

@@ -102,7 +102,7 @@ func (l *Log) prepareOffload() (overdue bool) {
 
 // hasTiering reports whether keepTiers may have work to do, or an earlier error to clear.
 func (l *Log) hasTiering() bool {
-	return l.settings().Tiered || l.view.Load().Remote != nil || l.tiers.unsaved.Load() || l.tiers.failed.Load() != nil
+	return l.settings().Tiered || l.view.Load().Remote != nil || l.tiers.failed.Load() != nil
 }
 
 // keepTiers runs one round of tiering. `folder` is the log's path in the store. The shipper calls it, from
@@ -197,36 +197,37 @@ func (l *Log) keepSpare() {
 	_ = l.maintaining(func(*view) error { return tier.KeepSpare(l.opts.FS, l.files.Path) })
 }
 
-// reconcileRemote drops a list that the settings or the store have made obsolete, and writes a list that
-// is not saved yet.
+// reconcileRemote drops a list that the settings or the store have made obsolete, and writes one that an error has kept
+// from following the log start.
 func (l *Log) reconcileRemote(origin tier.Origin) error {
 	obsolete := func(v *view) bool {
 		return v.Remote != nil && (l.settings().dropsRemote() || (v.Remote.History != origin.History && !v.Offloads()))
 	}
-	if !obsolete(l.view.Load()) && !l.tiers.unsaved.Load() {
+	if !obsolete(l.view.Load()) && l.tiers.failed.Load() == nil {
 		return nil
 	}
 	return l.maintaining(func(v *view) error {
 		if !obsolete(v) {
-			return l.saveRemote(v.Remote)
+			return l.failIfUnknown(l.files.Removal().UpdateTiers(v.Remote, v.Offloads()))
 		}
-		held, err := l.holdsOffloaded()
-		switch {
-		case held && l.tiers.unsaved.Load():
-			return l.saveRemote(v.Remote)
-		case held || err != nil:
+		if held, err := l.holdsOffloaded(); held || err != nil {
 			return err
 		}
 		if _, err := l.removeOffloaded(); err != nil {
 			return err
 		}
-		err = l.saveRemote(nil)
-		if l.raiseStart(l.logStart()); err == nil {
+		if v.Offloads() {
+			if err := l.moveStart(v.LocalStart()); err != nil {
+				return err
+			}
 			l.holds.Lose(l.logStart())
-			l.logger().Info("dropped the remote segments", "segments", v.Remote.Len(), "start", l.logStart())
-			_ = tier.RemoveSpare(l.opts.FS, l.files.Path) // a file that stays is never read
 		}
-		return err
+		if err := l.saveRemote(nil); err != nil {
+			return err
+		}
+		l.logger().Info("dropped the remote segments", "segments", v.Remote.Len(), "start", l.logStart())
+		_ = tier.RemoveSpare(l.opts.FS, l.files.Path) // a file that stays is never read
+		return nil
 	})
 }
 

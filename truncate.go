@@ -3,21 +3,21 @@ package seglog
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/seglog/seglog/internal/engine/journal"
-	"github.com/seglog/seglog/internal/engine/revisions"
+	"github.com/seglog/seglog/internal/engine/removal"
+	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/engine/rewrite"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/files/checkpoint"
-	"github.com/seglog/seglog/internal/files/layout"
-	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/store/tier"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
-// This file has the truncation of a log's end. truncate_rewind.go tells readers and coordinators of it.
+// This file truncates an open log. Package removal decides the steps.
 
 // TruncateTo removes every record at or above offset, so that offset becomes the log end. If offset
 // is at or above the log end, nothing is removed. If offset is below the first segment, the log
@@ -50,8 +50,8 @@ import (
 // they start. Without a coordinator, a transaction that loses its marker is open again: end it
 // before its producer goes on.
 //
-// After an I/O error, even a full disk, the log may have failed (ErrFailed), and may still have some of the records.
-// The groups' offsets may be lowered all the same, so open the log again if it has failed, and repeat the call.
+// A truncation happens entirely or not at all, also after a crash. After an error it has not happened, unless the log
+// has failed (ErrFailed). Then open the log again, and repeat the call.
 //
 // With Options.Replicated, an offset below the high watermark is refused with ErrCommitted, because
 // other replicas rely on those records. Without that option any offset is allowed: the high watermark
@@ -66,7 +66,6 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 	if offset < 0 {
 		return fmt.Errorf("truncate: %w", &OptionError{Field: "offset", Value: fmt.Sprint(offset), Want: "0 or above"})
 	}
-	defer l.excludeCoordinators()()
 	unlock, err := l.lockForTruncation()
 	if err == nil {
 		defer unlock()
@@ -85,32 +84,32 @@ func (l *Log) truncateToLocked(offset int64, force bool) error {
 		}
 		return nil
 	}
-	split, err := l.judgeCutLocked(offset, force)
+	p, err := l.planTruncationLocked(offset, force)
 	if err != nil {
 		return err
 	}
-	if split != nil {
-		err = l.prepareSplitLocked(split)
-	}
-	if err == nil {
-		err = l.rewindLocked(offset, false, func() error { return l.cutLocked(offset, split) })
-	}
-	if err != nil && split != nil && l.files.CheckPath() == nil {
-		journal.DiscardTail(l.opts.FS, l.files.Path)
-	}
-	return err
+	return l.rewindLocked(p, false)
 }
 
-// cutLocked removes the records from offset on, in both tiers. split is nil unless offset is inside a batch.
-func (l *Log) cutLocked(offset int64, split *batchSplit) error {
-	set := l.set()
-	if offset < set.First().Base() || offset < l.view.Load().Local {
-		return l.restartWithoutRemote(offset)
+func (l *Log) planTruncationLocked(offset int64, force bool) (*removal.Plan, error) {
+	v, watermark := l.view.Load(), l.HighWatermark()
+	switch {
+	case l.opts.Replicated && !force && offset < watermark:
+		return nil, fmt.Errorf("%w, which is %d", ErrCommitted, watermark)
+	case v.Start < offset && offset < v.LocalStart():
+		return nil, fmt.Errorf("%w: the local segments begin at offset %d", ErrOffloaded, v.LocalStart())
+	case offset < v.Set.First().Base() || offset < v.Local:
+		return removal.PlanEmptying(offset), nil
 	}
-	if err := l.truncateRemote(offset); err != nil {
-		return err
+	s := v.Set.Floor(offset)
+	if err := l.acquireHere(s); err != nil {
+		return nil, err
 	}
-	return l.truncateLocked(set, offset, split)
+	defer s.Release()
+	return l.files.Removal().PlanTruncation(s, removal.Truncation{
+		Offset: offset, Force: force, Start: v.Start, HighWatermark: watermark, Joined: l.files.StateNow().Joined,
+		Replicated: l.append.replicated, Decode: record.DecodeOptions{MaxDecompressed: l.settings().MaxDecompressedBytes},
+	})
 }
 
 // TruncateFullyAndStartAt removes every record. The log is then empty and starts at offset, which may
@@ -119,24 +118,34 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 	if offset < 0 {
 		return fmt.Errorf("truncate: %w", &OptionError{Field: "offset", Value: fmt.Sprint(offset), Want: "0 or above"})
 	}
-	defer l.excludeCoordinators()()
 	unlock, err := l.lockForTruncation()
 	if err != nil {
 		return fmt.Errorf("truncate fully: %w", err)
 	}
 	defer unlock()
-	if err := l.rewindLocked(offset, true, func() error { return l.restartWithoutRemote(offset) }); err != nil {
+	if err := l.rewindLocked(removal.PlanEmptying(offset), true); err != nil {
 		return fmt.Errorf("truncate fully and start at offset %d: %w", offset, err)
 	}
 	return nil
 }
 
+// lockForTruncation takes all locks, and keeps the coordinators from appending to the log. Its result releases them, and
+// waits until the coordinators have acted on a truncation.
 func (l *Log) lockForTruncation() (unlock func(), err error) {
+	admitCoordinators := func() {}
+	if l.owner != nil {
+		l.owner.tracker().Lock()
+		admitCoordinators = func() {
+			l.owner.tracker().Unlock()
+			_ = l.owner.announceRewinds(true) // rewindLocked has returned any error
+		}
+	}
 	l.append.later.Push()
 	l.maintain.Lock()
 	if err := l.mayMaintain(); err == nil { // finish removals first: the log may reuse their offsets
 		if err := l.finishRemoval(); err != nil {
 			l.maintain.Unlock()
+			admitCoordinators()
 			return nil, err
 		}
 	}
@@ -149,13 +158,11 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 		if l.writes.Failure() == nil && l.generation() != generation {
 			l.startNotingEnd()
 		}
-		if l.writableLocked() == nil {
-			l.rewriter.Truncated(l.writes.End())
-		}
 		l.append.Unlock()
 		l.sync.Unlock()
 		l.tasks.turn.Unlock()
 		l.maintain.Unlock()
+		admitCoordinators()
 	}
 	if err := l.writableLocked(); err != nil {
 		unlock()
@@ -164,165 +171,133 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 	return unlock, nil
 }
 
-// truncateLocked truncates at an offset inside the log. It removes segments from last to first, so
-// that a crash midway leaves no hole.
-func (l *Log) truncateLocked(set *segmentset.Set, offset int64, split *batchSplit) error {
-	// Rewrite the recovered tail first, because the truncation may cut off part of its byte range.
-	if err := errors.Join(l.writeTailLocked(), l.leaveJournalLocked(), l.files.Points.Forget()); err != nil {
+// rewindLocked makes a truncation happen, and tells the coordinators and the readers. The argument `fully` says that
+// records below its offset go too.
+func (l *Log) rewindLocked(p *removal.Plan, fully bool) error {
+	if err := l.files.CheckPath(); err != nil {
+		return l.failLocked(err)
+	}
+	v, end := l.view.Load(), l.writes.End()
+	readers := removal.Readers{End: end, Acquire: l.acquireHere}
+	if l.producers.any {
+		readers.Segments = v.Set.From(p.Offset)
+		readers.EndsTransactions = p.Offset < v.Local || fully && l.firstUnstableLocked() < end
+	}
+	l.files.Removal().AddRewind(p, readers)
+	if l.owner != nil {
+		l.owner.tracker().Begin(p.ID)
+		defer l.owner.tracker().End()
+	}
+	abandon := l.beginUnshipping()
+	err := l.commitTruncationLocked(p)
+	if err != nil && !errors.Is(err, vfs.ErrUnknownOutcome) {
 		return err
 	}
-	all := set.Slice()
-	keep := slices.Index(all, set.Floor(offset)) + 1
-	last := all[keep-1]
+	if err == nil {
+		err = l.completeTruncationLocked(p)
+	}
+	if err != nil { // only the next open can tell which records the files have
+		abandon(fmt.Errorf("%w: a truncation has failed: %w", ErrFailed, err))
+	}
+	if err == nil && p.Offset < end {
+		err = l.epochs.Raise(0)
+	}
+	if err == nil { // now, because the next append may be one that must not wait for the disk
+		err = l.epochs.Save()
+	}
+	if err == nil && p.Offset < l.producers.doubtBelow {
+		err = l.limitDoubtLocked(p.Offset)
+	}
+	if l.owner != nil {
+		err = errors.Join(err, l.owner.truncated(p.Offset))
+	}
+	if err != nil {
+		return l.failLocked(err)
+	}
+	return nil
+}
+
+// restartLocked empties a log that is being opened, so that it starts at offset.
+func (l *Log) restartLocked(offset int64) error {
+	p := removal.PlanEmptying(offset)
+	if err := l.commitTruncationLocked(p); err != nil {
+		return err
+	}
+	return l.completeTruncationLocked(p)
+}
+
+// commitTruncationLocked makes the records that stay durable, and calls removal.Files.Commit.
+func (l *Log) commitTruncationLocked(p *removal.Plan) error {
+	if err := errors.Join(l.leaveJournalLocked(), l.files.Points.Forget()); err != nil {
+		return l.failUnlessFullLocked(err)
+	}
+	if !p.Empties() {
+		if err := l.keepBelowLocked(p); err != nil {
+			return err
+		}
+	}
+	p.ZeroEnd = l.epochs.ZeroEndAfter(p.Offset)
+	return l.files.Removal().Commit(p)
+}
+
+// keepBelowLocked prepares the segments that stay. Those that change lose their remote copy, which removes no record.
+func (l *Log) keepBelowLocked(p *removal.Plan) error {
+	err := l.writeTailLocked() // the truncation may cut off part of its byte range
+	if err == nil && p.HasGap() {
+		err = l.flushBeforeGapLocked(p.Base)
+	}
+	if err == nil && l.writes.Synced() < p.Next {
+		err = l.syncLocked()
+	}
+	if err != nil {
+		return err
+	}
+	v := l.view.Load()
+	var list *tier.List
+	if v.Start < p.Offset {
+		list = v.Remote.Below(p.Offset)
+	}
+	if list == v.Remote && list != nil {
+		return nil
+	}
+	return l.writeRemote(list) // an older list may have stayed on the disk, and needs the start that is about to fall
+}
+
+// completeTruncationLocked changes the log and its files, after the commit.
+func (l *Log) completeTruncationLocked(p *removal.Plan) error {
+	marks, change := l.epochs.NoteTruncation(p.Offset), l.cutLocked
+	if p.Empties() {
+		change = l.emptyLocked
+	}
+	return l.files.Removal().Complete(p, func() error { return change(p) }, func(st *checkpoint.State) {
+		st.Marks = marks
+		l.passGap(st, p)
+	})
+}
+
+// cutLocked removes the records from an offset inside the local segments.
+func (l *Log) cutLocked(p *removal.Plan) error {
+	all := l.set().Slice()
+	n := slices.Index(all, l.set().Floor(p.Offset)) + 1
+	last, later := all[n-1], all[n:]
 	// Readers do not see a batch that reaches past the log end, so the end stays after a batch until that is split.
-	end := offset
-	if split != nil {
-		end = split.next
-	}
-	rewritten, kept := describeCut(last, offset, split)
-	endGap := func() error { return nil }
-	if rewritten.Next < offset {
-		var err error
-		if endGap, err = l.beginGap(offset); err != nil {
-			return err
-		}
-	}
-	l.writes.Unsync(end)
-	if err := l.lowerState(last, offset, rewritten, kept); err != nil {
+	l.writes.Unsync(p.Next)
+	if err := l.truncateProducers(all[:n], p.Offset); err != nil {
 		return err
 	}
-	if err := l.truncateProducers(all[:keep], offset); err != nil {
-		return err
+	if p.Splits() { // the producers were reloaded without that batch
+		l.producers.Apply(replay.Describe(p.Kept, &l.producers.control))
+		l.producers.Advance(p.Offset)
 	}
-	if split != nil {
-		l.applyKeptLocked(split, offset)
+	l.publishEndLocked(all[:n], p.Next, p.Offset)
+	err := l.files.Removal().RemoveSegments(later)
+	if err == nil && len(later) > 0 {
+		err = l.reactivate(last)
 	}
-	l.publishEndLocked(all[:keep], end, offset)
-	if err := l.cutFiles(last, all[keep:], offset, split); err != nil {
-		return err
-	}
-	if last.NextOffset() < offset {
-		if err := l.keepGapLocked(offset); err != nil {
-			return err
-		}
-	} else {
-		l.savePointLocked()
-	}
-	return endGap()
-}
-
-// publishEndLocked is publishTruncated for a log whose producers are truncated already.
-func (l *Log) publishEndLocked(keep []*segment.Segment, end, lowest int64) {
-	l.lowerUnstable(min(end, l.firstUnstableLocked()))
-	l.publishTruncated(keep, end, lowest)
-	l.publishStableLocked(l.HighWatermark())
-}
-
-// describeCut returns the arguments of recordTruncation for a truncation at offset, which is in the segment `last`.
-func describeCut(last *segment.Segment, offset int64, split *batchSplit) (rewritten OffsetRange, kept int64) {
-	if split != nil {
-		return OffsetRange{First: split.kept.BaseOffset(), Next: split.kept.NextOffset()}, offset
-	}
-	end, kept := endBelow(last, offset), offset
-	if end < offset && !isGapBelow(last, offset) {
-		kept = end
-	}
-	return OffsetRange{First: end, Next: end}, kept
-}
-
-// lowerState caps the offsets in the state file and in the checkpoints at offset. The argument `last`
-// is the segment that contains offset.
-func (l *Log) lowerState(last *segment.Segment, offset int64, rewritten OffsetRange, kept int64) error {
-	return l.recordTruncation(rewritten, kept, rewritten.Next, offset, func(st *checkpoint.State) {
-		// If offset is in a gap, the files end at rewritten.Next until the log has rolled.
-		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, rewritten.Next))
-		revisions.Truncate(st, l.files.Manifest(), offset)
-		st.KnownGaps = min(st.KnownGaps, offset)
-		st.HighWatermark = min(st.HighWatermark, offset)
-		// A batch that cannot be split is removed whole, so only the segment's base is certain.
-		st.DurableEnd = min(st.DurableEnd, last.Base())
-	})
-}
-
-// endBelow returns the offset at which a truncation at `offset` makes the segment end. That is lower if the offset
-// is in a gap. For a segment that cannot be read, the result is too low.
-func endBelow(s *segment.Segment, offset int64) (end int64) {
-	if end = s.Base(); offset == end || s.Acquire() != nil {
-		return end
-	}
-	defer s.Release()
-	var c segment.Scanner
-	if s.SeekOffset(&c, offset-1) == nil {
-		if b, err := c.Checked(); err == nil && b.NextOffset() == offset {
-			return offset
-		}
-	}
-	_ = s.Headers(func(b record.Summary) {
-		if b.LastOffset < offset {
-			end = b.LastOffset + 1
-		}
-	})
-	return end
-}
-
-// isGapBelow reports whether the segment is known to have no batch with the offset before `offset`.
-func isGapBelow(s *segment.Segment, offset int64) bool {
-	if s.Acquire() != nil {
-		return false
-	}
-	defer s.Release()
-	var c segment.Scanner
-	if err := s.SeekOffset(&c, offset-1); err != nil {
-		return errors.Is(err, io.EOF)
-	}
-	b, err := c.Checked()
-	return err == nil && b.BaseOffset() >= offset
-}
-
-// recordTruncation records that the records after `rewritten` are removed. That range has the rest of a split batch,
-// or is empty. No record below `kept` is removed. It changes the state, and calls lowerCheckpoints. The
-// manifest lists the segments until then, so a crash leaves a whole log.
-func (l *Log) recordTruncation(rewritten OffsetRange, kept, filesEnd, end int64, change func(*checkpoint.State)) error {
-	from := rewritten.Next
-	count := l.files.Manifest().Truncations + 1
-	marks := l.epochs.NoteTruncation(end)
-	err := l.files.Record(func(m *manifest.Manifest) (edits []manifest.Edit) {
-		if rewritten.First < rewritten.Next {
-			edits = append(edits, m.Change(manifest.Rewritten, rewritten.First, rewritten.Next))
-		}
-		return append(edits, m.With(edits...).Truncate(from, kept), manifest.BeginWriter(max(from, kept)))
-	})
-	if err == nil {
-		err = l.files.ChangeState(func(st *checkpoint.State) {
-			change(st)
-			st.Marks = marks
-			st.Truncations, st.TruncatedTo = count, from
-		})
-	}
-	if err == nil {
-		err = l.lowerCheckpoints(filesEnd, end)
-	}
-	if err == nil && from < l.files.Manifest().End() {
-		err = l.files.RecordEdits(manifest.Unlist(from))
-	}
-	return err
-}
-
-// cutFiles removes the segments in `later`, and truncates the segment `last` at offset.
-func (l *Log) cutFiles(last *segment.Segment, later []*segment.Segment, offset int64, split *batchSplit) error {
-	if err := removeBackwards(later); err != nil {
-		return err
-	}
-	if len(later) > 0 {
-		if err := l.reactivate(last); err != nil {
-			return err
-		}
-	}
-	var err error
-	if split != nil {
-		err = l.splitLocked(last, split, offset)
-	} else {
-		err = last.TruncateTo(offset)
+	if err == nil && p.Splits() {
+		err = l.splitLocked(last, p)
+	} else if err == nil {
+		err = last.TruncateTo(p.Offset)
 	}
 	if err != nil {
 		return err
@@ -330,31 +305,55 @@ func (l *Log) cutFiles(last *segment.Segment, later []*segment.Segment, offset i
 	// Increment the generation again, because a reader may have loaded the previous increment and
 	// then positioned itself in the bytes that were just truncated.
 	l.publish(func(v *view) { v.Generation++ })
-	return l.lowerStart(offset)
-}
-
-// keepGapLocked rolls at offset, because the file name of a new segment is the only way to record a
-// gap at the end of the log.
-func (l *Log) keepGapLocked(offset int64) error {
-	err := l.rollLocked(offset)
-	if err == nil && l.captureProducersLocked(offset) {
-		l.startFlush()
+	if !p.HasGap() {
+		l.savePointLocked()
+		return nil
 	}
-	return err
-}
-
-// removeBackwards removes segments from last to first. After a failure it closes the remaining
-// segments, because only the next open can determine which of their files still exist.
-func removeBackwards(segments []*segment.Segment) error {
-	for i, s := range slices.Backward(segments) {
-		if err := s.Remove(); err != nil {
-			for _, s := range segments[:i+1] {
-				err = errors.Join(err, s.Retire())
-			}
-			return err
-		}
+	if err := l.sealBeforeGapLocked(last); err != nil {
+		return err
 	}
+	if err := l.beginAfterGapLocked(last, p); err != nil {
+		return err
+	}
+	l.snapshotAfterGapLocked()
 	return nil
+}
+
+// splitLocked makes the active segment s end with the kept records. It overwrites their batch once a journal.Tail is on disk.
+func (l *Log) splitLocked(s *segment.Segment, p *removal.Plan) error {
+	commit := func() error { return journal.CommitTail(l.opts.FS, l.files.Path) }
+	err := s.Hooks().ReplaceTail(p.Kept, commit, func() {
+		l.writes.Unsync(p.Offset)
+		l.publishEndLocked(l.set().Slice(), p.Offset, p.Offset)
+	})
+	if err != nil {
+		return err
+	}
+	return journal.RemoveTail(l.opts.FS, l.files.Path)
+}
+
+// emptyLocked removes all records. Until the new segment exists, readers get one without files.
+func (l *Log) emptyLocked(p *removal.Plan) error {
+	old, o := l.set().Slice(), l.segmentOptions()
+	o.ReadOnly = true
+	absent := segment.OpenAbsent(l.files.Path, p.Offset, o)
+	l.append.replicated = segment.OffsetRange{}
+	l.writes.DropRewrites()
+	l.lowerUnstable(p.Offset)
+	l.publishTruncated([]*segment.Segment{absent}, nil, p.Offset, min(p.Offset, l.logStart()))
+	l.unstable.Store(noTransaction)
+	l.watermark.Store(p.Offset)
+	l.writes.Reset(p.Offset, p.Offset)
+	if err := errors.Join(l.files.Removal().RemoveSegments(old), l.forgetProducers(p.Offset)); err != nil {
+		return err
+	}
+	s, err := l.createSegment(p.Offset)
+	if err != nil {
+		return err
+	}
+	l.publishSegments([]*segment.Segment{s})
+	l.drawJitterLocked()
+	return errors.Join(absent.Retire(), l.epochs.Restart(p.Offset))
 }
 
 // truncateProducers resets producers, transactions and leader epochs to their state at offset, and
@@ -380,52 +379,30 @@ func (l *Log) truncateProducers(segments []*segment.Segment, offset int64) error
 	return l.epochs.Cut(offset) // rewindLocked saves them
 }
 
-// lowerCheckpoints must run before any file is truncated: the checkpoints of a log directory must
-// not point past the data that remains. The files will end at filesEnd, which is below offset if that is in a gap.
-func (l *Log) lowerCheckpoints(filesEnd, offset int64) error {
-	if target := l.files.LinkTarget(); target != nil {
-		if err := target.LowerEnd(filesEnd, offset); err != nil {
-			return err
-		}
-	}
-	if l.owner == nil {
-		return l.files.LowerEnd(filesEnd, offset)
-	}
-	return l.owner.lowerCheckpoints(filesEnd, offset)
-}
-
-// lowerStart must run after the truncation is durable and before the next append. If it ran first,
-// a crash in between would restore deleted records below the old start. In this order, a crash
-// leaves a log that ends below its start, and recovery restarts it there.
-func (l *Log) lowerStart(offset int64) error {
-	if l.files.StateNow().LogStartOffset > offset {
-		if err := l.files.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = offset }); err != nil {
-			return err
-		}
-	}
-	if l.owner == nil {
-		return l.files.LowerLines(offset, layout.LogStartName)
-	}
-	return l.owner.lowerStart(offset)
-}
-
 // lowerUnstable lowers the first unstable offset. It must run before readers can see that a
 // truncation has removed transaction markers. This hides two things from ReadCommitted readers:
 // everything above the truncation point, and the records of transactions that are open again. The
 // first unstable offset is raised again once the new log end is published.
 func (l *Log) lowerUnstable(offset int64) { l.unstable.Store(min(l.unstable.Load(), offset)) }
 
+// publishEndLocked is publishTruncated for a log whose producers are truncated already.
+func (l *Log) publishEndLocked(keep []*segment.Segment, end, lowest int64) {
+	l.lowerUnstable(min(end, l.firstUnstableLocked()))
+	l.publishTruncated(keep, l.view.Load().Remote, end, lowest)
+	l.publishStableLocked(l.HighWatermark())
+}
+
 // publishTruncated notifies readers, before the files change, that the log now ends at offset.
 // Records that they have read at or above the offset `lowest` are invalid.
-func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
+func (l *Log) publishTruncated(keep []*segment.Segment, remote *tier.List, offset, lowest int64) {
 	l.watermark.Store(min(l.watermark.Load(), offset))
 	l.writes.Truncate(offset, keep)
 	l.settled.Lock()
 	l.writes.Unship(lowest)
 	l.shipping.ordered = min(l.shipping.ordered, lowest)
 	l.publish(func(v *view) {
-		v.Set, v.Point = segmentset.New(keep), l.files.Manifest().Now()
-		if !v.Offloads() {
+		v.Set, v.Remote, v.Point = segmentset.New(keep), remote, l.files.Manifest().Now()
+		if !v.OffloadsIn(remote) {
 			v.Start, v.Local = max(keep[0].Base(), min(v.Start, offset)), 0
 		}
 		v.Truncate(lowest)
@@ -434,137 +411,4 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 	l.notified.sealed.Store(-1)
 	l.append.replicated.Next = min(l.append.replicated.Next, lowest)
 	l.arrivals.announce()
-}
-
-// restartWithoutRemote is like restartLocked, and also drops the remote segments.
-func (l *Log) restartWithoutRemote(offset int64) error {
-	start := l.logStart()
-	if err := l.truncateRemote(start); err != nil {
-		return err
-	}
-	if start < l.logStart() { // iterations in the offloaded segments must learn of the truncation too
-		l.publish(func(v *view) { v.Truncate(min(offset, start)) })
-	}
-	return l.restartLocked(offset)
-}
-
-// restartLocked makes the log empty, starting at offset.
-func (l *Log) restartLocked(offset int64) error {
-	if err := errors.Join(l.leaveJournalLocked(), l.files.Points.Forget()); err != nil {
-		return err
-	}
-	old := l.set().Slice()
-	l.append.replicated = segment.OffsetRange{}
-	// A crash may leave the old segments together with the new start. Recovery does not accept a
-	// torn write below the start, so fsync them first.
-	if min(offset, l.writes.End()) > l.writes.Synced() {
-		if err := l.syncLocked(); err != nil {
-			return err
-		}
-	}
-	l.writes.DropRewrites()
-	l.writes.Unsync(offset)
-	l.lowerUnstable(offset)
-	// The old segments are removed before the new one is created. In between, only the state file
-	// records where the log starts.
-	err := l.forgetProducers(offset)
-	if err == nil {
-		err = l.recordTruncation(OffsetRange{}, 0, offset, offset, func(st *checkpoint.State) {
-			st.LogStartOffset = max(st.LogStartOffset, offset)
-			st.RecoveryPoint, st.Producers = offset, false
-			st.FirstDirty, st.KnownGaps, st.Expired, st.HighWatermark = 0, 0, 0, 0
-			st.DurableEnd = min(st.DurableEnd, offset)
-		})
-	}
-	if err != nil {
-		return err
-	}
-	fresh, err := l.replaceAll(old, offset)
-	if err != nil {
-		l.publishRemains(old, offset)
-		return err
-	}
-	l.publishEmpty(fresh)
-	l.drawJitterLocked()
-	return l.epochs.Restart(offset)
-}
-
-// replaceAll removes the old segments, and creates an empty segment at offset.
-func (l *Log) replaceAll(old []*segment.Segment, offset int64) (*segment.Segment, error) {
-	// The new segment may get the name of an old one. This invalidates the captures that would open it by that name.
-	l.publish(func(v *view) { v.Generation++ })
-	if err := removeBackwards(old); err != nil {
-		return nil, err
-	}
-	if err := l.lowerStart(offset); err != nil {
-		return nil, err
-	}
-	return l.createSegment(offset)
-}
-
-// publishEmpty shows readers a log that has nothing but the empty segment s.
-func (l *Log) publishEmpty(s *segment.Segment) {
-	offset := s.Base()
-	l.publishTruncated([]*segment.Segment{s}, offset, min(offset, l.logStart()))
-	l.unstable.Store(noTransaction)
-	l.watermark.Store(offset)
-	l.writes.Reset(offset, offset)
-}
-
-// publishRemains keeps the log readable after replaceAll has failed and closed all old segments. It
-// reopens, read-only, the old segments whose files still exist.
-func (l *Log) publishRemains(old []*segment.Segment, offset int64) {
-	o := l.segmentOptions()
-	o.ReadOnly = true
-	var left []*segment.Segment
-	end := l.writes.End()
-	for _, s := range old {
-		s = segment.Open(l.files.Path, s.Base(), o)
-		if _, err := s.Size(); err != nil {
-			end = s.Base()
-			break
-		}
-		left = append(left, s)
-	}
-	if len(left) == 0 {
-		l.publishEmpty(segment.OpenAbsent(l.files.Path, offset, o))
-		return
-	}
-	if len(left) < len(old) { // markers that aborted a transaction may be gone
-		l.lowerUnstable(l.logStart())
-	}
-	l.publishTruncated(left, end, end)
-}
-
-// moveStart saves the new log start offset on disk, and then publishes it. The caller holds the
-// maintain lock.
-func (l *Log) moveStart(offset int64) error {
-	old := l.view.Load().Remote
-	list := old.From(offset)
-	if old != nil || l.tiers.unsaved.Load() {
-		if err := l.writeRemote(list); err != nil {
-			return err
-		}
-	}
-	if err := l.saveStart(offset); err != nil {
-		l.tiers.unsaved.Store(old != nil || l.settings().Tiered) // tiering writes the old start again
-		l.tiers.unpublished = max(l.tiers.unpublished, offset)
-		return err
-	}
-	if list != old {
-		l.publishRemote(list)
-	}
-	l.publish(func(v *view) { v.Start = max(v.Start, offset) })
-	l.raiseStart(l.logStart())
-	return nil
-}
-
-// raiseStart passes a new log start to the producer state and the leader epochs, and wakes readers
-// that wait below it.
-func (l *Log) raiseStart(offset int64) {
-	l.arrivals.announce()
-	l.append.Lock()
-	defer l.append.Unlock()
-	l.producers.OnLogStart(offset)
-	l.epochs.DropBefore(offset)
 }

@@ -91,7 +91,7 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 		if l.Host == nil && l.LockedElsewhere() {
 			return found, &vfs.LockError{Name: filepath.Join(l.Path, layout.LockFileName)}
 		}
-		l.FS, _, err = logfiles.WithJournal(l.FS, l.Path)
+		l.FS, _, err = logfiles.AsLocked(l.FS, l.Path)
 		if err != nil { // a real run replays the journal first
 			return found, err
 		}

@@ -12,11 +12,11 @@ import (
 	"github.com/seglog/seglog/internal/base/bound"
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/removal"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/internal/files/producerstate"
-	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -193,7 +193,7 @@ func (r *recovering) writeOutput() error {
 func (r *recovering) bounds() error {
 	start := max(r.log.State.LogStartOffset, r.dir.Bases[0])
 	if r.opts.From < start { // the copy must not pass for the whole log
-		list, err := tier.ReadList(r.log.FS, r.log.Path)
+		list, err := removal.ReadTiers(r.log.FS, r.log.Path, r.log.Manifest())
 		if err == nil && list != nil && list.Start < start {
 			err = &fault.NeedsStoreError{Path: r.log.Path, Store: list.Store}
 		}

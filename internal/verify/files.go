@@ -104,6 +104,12 @@ func (v *verification) others(pinned *logfiles.Pinned) error {
 	for _, f := range found.Leftovers {
 		dead[f.Name] = true
 	}
+	if v.log.IsIncomplete() && !v.writer() {
+		err := v.fileProblem(Warning, "truncation_pending", layout.ManifestName, "a truncation or a roll has not finished, and its result was checked: open the log for writing")
+		if err != nil {
+			return err
+		}
+	}
 	for _, e := range found.Entries {
 		f, ours := layout.ParseFile(e.Name())
 		_, cut := layout.CutOf(e.Name())

@@ -1,9 +1,11 @@
 package verify
 
 import (
+	"cmp"
 	"errors"
 	"math"
 
+	"github.com/seglog/seglog/internal/engine/removal"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/segment"
@@ -17,7 +19,7 @@ type view interface {
 
 // readTiers checks the list of remote segments. The result is nil if the list is missing or damaged.
 func (v *verification) readTiers() (*tier.List, error) {
-	list, err := tier.ReadList(v.opts.FS, v.dir)
+	list, err := removal.ReadTiers(v.opts.FS, v.dir, cmp.Or(v.log, v.files()).Manifest())
 	if damage := (*segment.CorruptionError)(nil); errors.As(err, &damage) {
 		return nil, v.fileProblem(Damage, "tiers_bad", layout.TiersName, "%v", damage.Err)
 	} else if err != nil {

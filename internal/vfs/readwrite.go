@@ -80,8 +80,8 @@ func ReadFile(fsys FS, name string, limit int64) (_ []byte, err error) {
 // content or the complete new content, even after a power loss.
 //
 // On failure, name.tmp is removed and the file keeps its old content. The exception is a failure of
-// the final directory sync: the file then has the new content, but a power loss may restore the old
-// content.
+// the final directory sync, which matches ErrUnknownOutcome: the file then has the new content, but a power
+// loss may restore the old content.
 func WriteFileAtomic(fsys FS, name string, data []byte) error {
 	if name == "" {
 		return ErrEmptyPath
@@ -101,7 +101,7 @@ func WriteCopiesAtomic(fsys FS, data []byte, names ...string) error {
 			return errors.Join(err, removeTemporary(fsys, names[i:]))
 		}
 	}
-	return fsys.SyncDir(filepath.Dir(names[0]))
+	return UnknownOutcome(fsys.SyncDir(filepath.Dir(names[0])))
 }
 
 func removeTemporary(fsys FS, names []string) error {
@@ -158,5 +158,21 @@ func RemoveDurably(fsys FS, name string) error {
 	if err := RemoveIfExists(fsys, name); err != nil {
 		return err
 	}
-	return fsys.SyncDir(filepath.Dir(name))
+	return UnknownOutcome(fsys.SyncDir(filepath.Dir(name)))
 }
+
+// ErrUnknownOutcome matches the error of a change that readers may see, but that may not be on disk.
+var ErrUnknownOutcome = errors.New("the change may or may not be on disk")
+
+// UnknownOutcome makes an error match ErrUnknownOutcome, and keeps its text. It returns nil for nil.
+func UnknownOutcome(err error) error {
+	if err == nil {
+		return nil
+	}
+	return unknownOutcome{err}
+}
+
+type unknownOutcome struct{ error }
+
+func (e unknownOutcome) Unwrap() error      { return e.error }
+func (unknownOutcome) Is(target error) bool { return target == ErrUnknownOutcome }

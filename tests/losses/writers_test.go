@@ -95,7 +95,7 @@ func (w *world) asRelease4(f func()) {
 // asRelease5 leaves the manifest as version 0.5.0 writes it, with at most four numbers in an edit.
 func (w *world) asRelease5() {
 	name := partition + "/" + layout.ManifestName
-	text, _ := strings.CutPrefix(strings.TrimRight(string(w.readFile(w.disk, name)), "\x00"), "version 1\n")
+	text, _ := strings.CutPrefix(strings.TrimRight(string(w.readFile(w.disk, name)), "\x00"), "version 2\n")
 	data := []byte("version 1\n")
 	for line := range strings.Lines(text) {
 		edits := strings.Split(line[:strings.LastIndex(line, " ")], "; ")

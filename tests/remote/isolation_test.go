@@ -62,6 +62,8 @@ type stallingFile struct {
 func (f stallingFile) WriteAt(p []byte, position int64) (int, error) {
 	if strings.Contains(f.Name(), "seglog.state") {
 		f.fs.wait("write state", f.Name())
+	} else if strings.Contains(f.Name(), "seglog.manifest") {
+		f.fs.wait("write manifest", f.Name())
 	}
 	return f.File.WriteAt(p, position)
 }
@@ -80,7 +82,7 @@ func TestSlowPartitionDoesNotDelayOthers(t *testing.T) {
 			_, err := l.Roll()
 			return err
 		}},
-		"trim":     {"write state", func(_ *world, l *seglog.Log) error { return l.DeleteBefore(1) }},
+		"trim":     {"write manifest", func(_ *world, l *seglog.Log) error { return l.DeleteBefore(1) }},
 		"truncate": {"truncate", func(_ *world, l *seglog.Log) error { return l.TruncateTo(1) }},
 		"close":    {"write state", func(_ *world, l *seglog.Log) error { return l.Close() }},
 		"reindex": {"write state", func(w *world, _ *seglog.Log) error {

@@ -61,7 +61,7 @@ func TestAnAppendOnAFullDiskReclaimsDeletedFilesOfOtherPartitions(t *testing.T) 
 }
 
 func TestReadsWorkAfterAFailedFullTruncation(t *testing.T) {
-	for name, end := range map[string]int64{"*20.log": 30, "*20.index": 20, "*10.log": 20, "*00.log": 10, "*00.index": 500} {
+	for _, name := range []string{"*20.log", "*20.index", "*10.log", "*00.log", "*00.index"} {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		opts := seglog.Options{FS: disk.FS(), SegmentIndexBytes: 1000}
 		l := testkit.OpenLog(t, "log", opts)
@@ -71,9 +71,8 @@ func TestReadsWorkAfterAFailedFullTruncation(t *testing.T) {
 		}
 		disk.Fail(logtest.Calls{Kind: logtest.Rename, Name: name}, syscall.EIO)
 		require.ErrorIs(t, l.TruncateFullyAndStartAt(500), seglog.ErrFailed)
-		at := l.Offsets()
-		require.Equal(t, end, at.End, name)
-		require.Len(t, testkit.ReadAll(t, l, at.Start), int(end%500), name)
+		require.Equal(t, seglog.Offsets{Start: 500, Durable: 500, End: 500}, l.Offsets(), name)
+		require.Empty(t, testkit.ReadAll(t, l, 500), name)
 		disk.Heal()
 		require.ErrorIs(t, l.Close(), seglog.ErrFailed)
 		require.Equal(t, int64(500), testkit.OpenLog(t, "log", opts).Offsets().Start)

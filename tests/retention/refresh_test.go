@@ -1,6 +1,7 @@
 package retention_test
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"iter"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
@@ -69,21 +71,24 @@ func TestAReaderDetectsAnOverwrittenTruncationInOneEpoch(t *testing.T) {
 	}{{false, 3, 22}, {true, 3, 22}, {true, 1, 12}, {true, 3, 12}, {true, 3, 9}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			var l, reader *seglog.Log
-			var above, below func() error
+			var below func() error
 			open := func() {
 				markAppended(t, l)
 				reader = testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
-				above = follow(t, reader, 15)
 				below = follow(t, reader, 7)
 			}
 			truncating := false
 			fsys := &observedFS{vfs.OS, func(name string) {
 				if name == layout.TailName && truncating && reader == nil {
 					open()
+					assert.EqualValues(t, 7, reader.Offsets().End, "the truncation is committed")
 				}
 			}}
 			l = testkit.OpenLog(t, t.TempDir(), seglog.Options{FS: fsys, ManualEpochs: true, AheadBytes: -1})
 			appendFives(t, l, 3)
+			markAppended(t, l)
+			earlier := testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
+			above := follow(t, earlier, 15)
 			if !c.during {
 				open()
 			}
@@ -92,7 +97,7 @@ func TestAReaderDetectsAnOverwrittenTruncationInOneEpoch(t *testing.T) {
 			appendFives(t, l, c.batches)
 			require.NoError(t, l.TruncateTo(c.end))
 			markAppended(t, l)
-			require.NoError(t, reader.Refresh())
+			require.NoError(t, errors.Join(earlier.Refresh(), reader.Refresh()))
 			requireTruncatedTo(t, 7, above())
 			require.NoError(t, below())
 

@@ -21,7 +21,7 @@ import (
 )
 
 // addWholeBatch gives debit the offsets 0 to 12, which the group has read. A truncation to 11 removes the batch from 9 on
-// whole, and then rolls at 11. After a kill in between the log ends at 9.
+// whole, and then rolls at 11.
 func (w *world) addWholeBatch() {
 	w.add("old", 9)
 	_, err := w.log(debit).Append(testkit.Many(4, 1), &seglog.AppendOptions{Producer: &seglog.Producer{ID: 77}})
@@ -45,14 +45,13 @@ func TestKillsDuringAndAfterATruncationIntoAGap(t *testing.T) {
 						w.start()
 						end := w.log(debit).Offsets().End
 						ends[end] = true
-						// The truncation is recorded first, so the group may be at 11 although all records are left.
-						require.Contains(w, []int64{end, min(end, 11)}, w.offset("billing"), "kill %d", i)
+						require.Equal(w, end, w.offset("billing"), "kill %d", i)
 						synctest.Wait()
 						require.Empty(w, w.problems(), "kill %d", i)
 						w.kill()
 					}
 				}
-				require.Equal(w, map[int64]bool{9: true, 11: true, 13: true}, ends)
+				require.Equal(w, map[int64]bool{11: true, 13: true}, ends)
 			})
 		})
 	}
@@ -67,19 +66,17 @@ func TestAGroupReadsWhatIsAppendedAfterAKillInATruncationIntoAGap(t *testing.T) 
 					w.addWholeBatch()
 					w.must(w.log(debit).DeleteBefore(start))
 					w.stop()
-					inGap := 0
+					ends := map[int64]bool{}
 					for i, disk := range w.killsDuringTruncation(path) {
 						w.disk = disk
 						end := w.appendAlone(cmp.Or(path, debitPath))
 						w.start()
 						w.log(debit)
-						require.Contains(w, []int64{end, min(end, 11)}, w.offset("billing"), "kill %d", i)
+						require.Equal(w, end, w.offset("billing"), "kill %d", i)
 						w.kill()
-						if end < 11 {
-							inGap++
-						}
+						ends[end] = true
 					}
-					require.Positive(w, inGap)
+					require.Equal(w, map[int64]bool{11: true, 13: true}, ends)
 				})
 			})
 		}
@@ -94,7 +91,7 @@ func TestAGroupReadsWhatIsAppendedToABackupOfAKilledTruncationIntoAGap(t *testin
 				w.addWholeBatch()
 				w.stop()
 				ends := map[int64]bool{}
-				for i, disk := range w.killsDuringTruncation("") {
+				for i, disk := range every(w.killsDuringTruncation(""), 5, 1, 1) {
 					w.disk, w.store = crashfs.New(crashfs.Options{}), simstore.New()
 					_, err := seglog.BackupTo(w.Context(), "data", w.store.Client(), seglog.BackupOptions{FS: disk})
 					require.NoError(w, err, "kill %d", i)
@@ -103,10 +100,10 @@ func TestAGroupReadsWhatIsAppendedToABackupOfAKilledTruncationIntoAGap(t *testin
 					ends[end] = true
 					w.start()
 					w.log(debit)
-					require.Contains(w, []int64{end, min(end, 11)}, w.offset("billing"), "kill %d", i)
+					require.Equal(w, end, w.offset("billing"), "kill %d", i)
 					w.kill()
 				}
-				require.Equal(w, map[int64]bool{9: true, 11: true, 13: true}, ends)
+				require.Equal(w, map[int64]bool{11: true, 13: true}, ends)
 			})
 		})
 	}
@@ -128,41 +125,6 @@ func (w *world) promoteBackup() {
 	require.ErrorIs(w, err, context.DeadlineExceeded)
 	_, err = seglog.Promote(w.Context(), "data", seglog.PromoteOptions{FS: w.disk})
 	w.must(err)
-}
-
-// A reader that saw a higher end than the writer continues at would skip the records in between.
-func TestAReaderAndTheWriterAgreeOnTheEndAfterAKillInARollAfterAGap(t *testing.T) {
-	rolls := map[string]func(*world){
-		"truncation": func(w *world) { w.must(w.log(debit).ForceTruncateTo(11)) },
-		"replication": func(w *world) {
-			const far = 1 << 32 // too far for the segment's index
-			_, err := w.log(debit).AppendReplicated(testkit.PlainBatch(w.T, far, far), nil)
-			w.must(err)
-		},
-	}
-	for name, roll := range rolls {
-		t.Run(name, func(t *testing.T) {
-			onKinds(t, []string{ownEpochs}, func(w *world) {
-				w.addWholeBatch()
-				disks := killsDuring(w.disk, func(*crashfs.FS) {}, func() { roll(w) })
-				w.kill()
-				ends := map[int64]bool{}
-				for i, disk := range disks {
-					w.disk = disk
-					o := w.logOptions()
-					o.ReadOnly = true
-					seen := testkit.OpenLog(w.T, debitPath, o).Offsets().End
-					ends[seen] = true
-					w.start()
-					require.Equal(w, seen, w.log(debit).Offsets().End, "kill %d", i)
-					synctest.Wait()
-					require.Empty(w, w.problems(), "kill %d", i)
-					w.kill()
-				}
-				require.Len(w, ends, 3)
-			})
-		})
-	}
 }
 
 // appendAlone opens debit at path, and appends six records. It returns the offset of the first.

@@ -42,21 +42,18 @@ func withLocalCopies(t *testing.T) *simulated {
 	return s
 }
 
-// A deletion that fails may or may not have reached the disk. Once tiering has run again, the writer, the disk and
-// the store agree on the old start.
-func TestAFailedDeletionIsUndoneInBothTiers(t *testing.T) {
+// The manifest commits a deletion, so the state and the list may lag it.
+func TestADeletionHoldsIfOnlyTheManifestHasIt(t *testing.T) {
 	for _, offloaded := range []bool{false, true} {
-		for _, offset := range []int64{6, 13} {
-			for _, kind := range []logtest.Kind{logtest.Write, logtest.Sync, logtest.Close} {
-				t.Run(fmt.Sprintf("offloaded %v, offset %d, %s", offloaded, offset, kind), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) { undoFailedDeletion(t, offloaded, offset, kind) })
-				})
-			}
+		for _, offset := range []int64{2, 6, 13} {
+			t.Run(fmt.Sprintf("offloaded %v, offset %d", offloaded, offset), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { deleteInTheManifest(t, offloaded, offset) })
+			})
 		}
 	}
 }
 
-func undoFailedDeletion(t *testing.T, offloaded bool, offset int64, kind logtest.Kind) {
+func deleteInTheManifest(t *testing.T, offloaded bool, offset int64) {
 	s := withLocalCopies(t)
 	require.NoError(t, s.Close())
 	s.onRequest, s.opts.LocalRetentionTime = false, time.Hour
@@ -66,33 +63,20 @@ func undoFailedDeletion(t *testing.T, offloaded bool, offset int64, kind logtest
 	s.open()
 	require.NoError(t, s.Offload(t.Context()))
 	require.Equal(t, offloaded, s.Tiers().LocalStart == 4)
-	s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: kind}, syscall.EIO)
-	require.ErrorIs(t, s.DeleteBefore(offset), syscall.EIO)
-	s.disk.Heal()
-
-	testkit.Pass(testkit.RemoteWindow)
-	require.Equal(t, 3, s.Tiers().RemoteSegments)
-	s.remote.RequireRestores(t, s.Log)
-	s.kill()
-	s.open()
-	require.Len(t, testkit.ReadAll(t, s.Log, 0), 13)
-
+	for _, name := range []string{"seglog.state*", "seglog.tiers*", layout.OffloadedName} {
+		for _, kind := range []logtest.Kind{logtest.Write, logtest.Remove} {
+			s.disk.Fail(logtest.Calls{Name: name, Kind: kind}, syscall.EIO)
+		}
+	}
 	require.NoError(t, s.DeleteBefore(offset))
+	testkit.Pass(2 * testkit.RemoteWindow) // the store removes the objects of the deleted segments
+	s.kill()
+	s.disk.Heal()
+	testkit.RequireVerifyAgrees(t, s.disk, "log", "a list that lags")
+	s.open()
 	require.Equal(t, offset, s.Offsets().Start)
-}
-
-func TestATruncationAfterAFailedDeletionKeepsTheRecordsBelowIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := withLocalCopies(t)
-		s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Write}, syscall.EIO)
-		require.ErrorIs(t, s.DeleteBefore(6), syscall.EIO)
-		s.disk.Heal()
-		require.NoError(t, s.TruncateTo(6))
-		require.Len(t, testkit.ReadAll(t, s.Log, 0), 6)
-		s.kill()
-		s.open()
-		require.Len(t, testkit.ReadAll(t, s.Log, 0), 6)
-	})
+	require.Len(t, testkit.ReadAll(t, s.Log, offset), 13-int(offset))
+	s.remote.RequireRestores(t, s.Log)
 }
 
 func failUploads(r simstore.Request) simstore.Fault {
@@ -158,55 +142,6 @@ func TestPackedFilesThatARemovalHasLeftAreNoConflict(t *testing.T) {
 	}
 }
 
-// The deletion has shortened the list on the disk, and tiering cannot write the old one again.
-func TestNothingIsOffloadedUntilAFailedDeletionIsUndone(t *testing.T) {
-	for _, cause := range []error{syscall.EIO, syscall.ENOSPC} {
-		for _, offset := range []int64{6, 13} {
-			synctest.Test(t, func(t *testing.T) {
-				s := withLocalCopies(t)
-				want := testkit.ReadAll(t, s.Log, 0)
-				s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Sync, Nth: 1}, syscall.EIO)
-				require.ErrorIs(t, s.DeleteBefore(offset), syscall.EIO)
-				s.disk.Fail(logtest.Calls{Name: "seglog.tiers*", Kind: logtest.Write}, cause)
-				testkit.Pass(2 * time.Minute) // on the fake clock, so that the segments exceed LocalRetentionTime
-				require.ErrorIs(t, s.Offload(t.Context()), cause)
-				require.Zero(t, s.Tiers().OffloadedSegments)
-
-				l, err := seglog.Open("log", seglog.Options{FS: s.disk.Kill().FS()})
-				require.NoError(t, err)
-				require.Contains(t, []int64{0, offset}, l.Offsets().Start)
-				require.ElementsMatch(t, want[l.Offsets().Start:], testkit.ReadAll(t, l, l.Offsets().Start))
-				require.NoError(t, l.Close())
-
-				s.disk.Heal()
-				require.NoError(t, s.Offload(t.Context()))
-				require.GreaterOrEqual(t, s.Tiers().OffloadedSegments, 3)
-				require.Equal(t, want, testkit.ReadAll(t, s.Log, 0))
-			})
-		}
-	}
-}
-
-// The state on the disk has the deletion's start, which the old list does not reach.
-func TestTheOldListIsNotWrittenBeforeTheOldStart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := withLocalCopies(t)
-		s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Sync, Nth: 1}, syscall.EIO)
-		require.ErrorIs(t, s.DeleteBefore(13), syscall.EIO)
-		s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Write}, syscall.ENOSPC)
-		require.ErrorIs(t, s.Offload(t.Context()), syscall.ENOSPC)
-
-		l, err := seglog.Open("log", seglog.Options{FS: s.disk.Kill().FS()})
-		require.NoError(t, err)
-		require.EqualValues(t, 13, l.Offsets().Start)
-		require.NoError(t, l.Close())
-
-		s.disk.Heal()
-		require.NoError(t, s.Offload(t.Context()))
-		require.Equal(t, 3, s.Tiers().RemoteSegments)
-	})
-}
-
 // The list on the disk is unchanged, so offloading can free the disk.
 func TestADeletionThatAFullDiskRefusesDoesNotStopOffloading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -227,24 +162,6 @@ func TestADeletionThatAFullDiskRefusesDoesNotStopOffloading(t *testing.T) {
 		s.disk.SetCapacity(1 << 30)
 		s.open()
 		require.Equal(t, want, testkit.ReadAll(t, s.Log, 0))
-	})
-}
-
-// The old list reaches the failed deletion's start, but the truncation's list does not.
-func TestATruncationWaitsForTheOldStartToo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := withLocalCopies(t)
-		want := testkit.ReadAll(t, s.Log, 6)
-		s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Sync, Nth: 1}, syscall.EIO)
-		require.ErrorIs(t, s.DeleteBefore(6), syscall.EIO)
-		s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Write}, syscall.ENOSPC)
-		require.NoError(t, s.Offload(t.Context()))
-		require.ErrorIs(t, s.TruncateTo(5), syscall.ENOSPC)
-
-		s.kill()
-		s.disk.Heal()
-		s.open()
-		require.Equal(t, want, testkit.ReadAll(t, s.Log, 6))
 	})
 }
 

@@ -65,17 +65,20 @@ func (s *simulated) failTierListWrites() {
 	}
 }
 
-func TestRetentionKeepsRemoteSegmentsIfTheTierListCannotBeWritten(t *testing.T) {
+func TestRetentionDeletesRemoteSegmentsIfTheTierListCannotBeWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulated(t)
 		s.offloadEach(8)
 		s.failTierListWrites()
 		_, err := s.ApplyRetention(t.Context())
-		require.ErrorIs(t, err, syscall.ENOSPC)
+		require.NoError(t, err)
+		start := s.Offsets().Start
+		require.Positive(t, start)
 		testkit.Pass(2 * testkit.RemoteWindow)
 		s.kill()
 		s.open()
-		require.Len(t, testkit.ReadAll(t, s.Log, 0), 8)
+		require.Equal(t, start, s.Offsets().Start)
+		require.Len(t, testkit.ReadAll(t, s.Log, start), 8-int(start))
 
 		// Removing a local segment needs no space.
 		testkit.Roll(t, s.Log)
@@ -93,8 +96,11 @@ func TestFailedRemovalOfTheOffloadedMarkerIsRetried(t *testing.T) {
 		s := newSimulated(t)
 		s.offloadEach(3)
 		s.disk.Fail(logtest.Calls{Name: layout.OffloadedName, Kind: logtest.Remove, Nth: 1}, syscall.EIO)
-		require.ErrorIs(t, s.DeleteBefore(2), syscall.EIO)
 		require.NoError(t, s.DeleteBefore(2))
+		require.Equal(t, 1, s.disk.Failed())
+		require.NoError(t, s.Offload(t.Context()))
+		_, err := s.disk.ReadFile("log/" + layout.OffloadedName)
+		require.Error(t, err)
 		s.kill()
 		s.open()
 		require.EqualValues(t, 2, s.Offsets().Start)

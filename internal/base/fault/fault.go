@@ -110,3 +110,6 @@ func (e *TruncationError) Error() string {
 
 // Unwrap returns ErrTruncated.
 func (e *TruncationError) Unwrap() error { return ErrTruncated }
+
+// ErrCommitted is seglog.ErrCommitted.
+var ErrCommitted = errors.New("below the high watermark")

@@ -11,7 +11,7 @@
 //   - If a broker has loaded the log, the first dirty offset comes from the checkpoint after a clean shutdown. After
 //     a crash it is the lower of the two values.
 //   - A truncation lowers the checkpoints before it truncates any file, except for the log start checkpoint, which it
-//     lowers afterwards. A standalone log does the same (see logfiles.Dir.LowerLines).
+//     lowers afterwards. A standalone log does the same (see logfiles.Dir.LowerCheckpoints).
 //   - The lines of a deleted partition are dropped before a new partition of that name is created.
 //
 // When a checkpoint is written, the lines of partitions that are not in the directory are dropped, as in Kafka. The
@@ -233,8 +233,7 @@ func (c *Files) Forget(parts []*Partition) error {
 	return errors.Join(errs...)
 }
 
-// LowerEnd lowers the recovery point to filesEnd and the cleaner checkpoint to offset, before a truncation. The log has
-// already lowered its own state.
+// LowerEnd lowers the recovery point to filesEnd and the cleaner checkpoint to offset, before a truncation.
 func (c *Files) LowerEnd(p *Partition, filesEnd, offset int64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -49,7 +49,10 @@ func (e *Epochs) NoteLoss(end int64) error {
 	return e.store(e.history.Owner, e.cutMarks(end, math.MaxInt64))
 }
 
-// NoteTruncation precedes a truncation at the offset `end`. The caller must write the result to the log's state.
+// ZeroEndAfter returns the EpochMarks.ZeroEnd of a truncation at the offset `end`. It changes nothing.
+func (e *Epochs) ZeroEndAfter(end int64) int64 { return e.marksAfter(end, e.log.End()).ZeroEnd }
+
+// NoteTruncation is called before the log ends at the offset `end`. The caller must write the result to the log's state.
 func (e *Epochs) NoteTruncation(end int64) checkpoint.EpochMarks {
 	e.history.Marks = e.cutMarks(end, e.log.End())
 	return e.history.Marks
@@ -60,6 +63,10 @@ func (e *Epochs) NoteTruncation(end int64) checkpoint.EpochMarks {
 func (e *Epochs) cutMarks(end, reached int64) checkpoint.EpochMarks {
 	e.handshake.suspectEnd = min(e.handshake.suspectEnd, end)
 	e.handshake.due.Store(false)
+	return e.marksAfter(end, reached)
+}
+
+func (e *Epochs) marksAfter(end, reached int64) checkpoint.EpochMarks {
 	marks := e.history.Marks
 	marks.AutomaticEnd = min(marks.AutomaticEnd, end)
 	if later, found := e.history.Next(0); found && later.StartOffset < e.log.End() {

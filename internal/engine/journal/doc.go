@@ -68,7 +68,7 @@
 //
 //  1. The log is synced. The file is written and synced, with the suffix .tmp in place of .deleted. A full
 //     disk fails this step, and nothing has changed then.
-//  2. The truncation is recorded in the manifest, and later segments and index entries are removed.
+//  2. The manifest commits the truncation (see package removal), and later segments and index entries are removed.
 //  3. The file gets its name, and the directory is synced.
 //  4. The batch is written, and the segment is truncated after it and synced.
 //  5. The file is removed, and the directory is synced.

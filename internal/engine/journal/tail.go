@@ -112,6 +112,23 @@ func ReplayTail(fsys vfs.FS, dir string) error {
 	return RemoveTail(fsys, dir)
 }
 
+// Apply durably makes the segment end as t says. A Tail without a batch only truncates it, and needs no record.
+func (t Tail) Apply(fsys vfs.FS, dir string) error {
+	if len(t.Batch) == 0 {
+		return t.replay(fsys, dir)
+	}
+	if err := t.Prepare(fsys, dir); err != nil {
+		return err
+	}
+	if err := CommitTail(fsys, dir); err != nil {
+		return err
+	}
+	if err := t.replay(fsys, dir); err != nil {
+		return err
+	}
+	return RemoveTail(fsys, dir)
+}
+
 func (t Tail) replay(fsys vfs.FS, dir string) (err error) {
 	if err := fsys.SyncDir(dir); err != nil { // the writer may have been killed just after the rename
 		return err
@@ -153,6 +170,11 @@ func ViewTail(fsys vfs.FS, dir string) (vfs.FS, error) {
 		_, err = vfs.ReadFull(f, now[:], 0)
 		return err != nil || bytes.Equal(now[:], header)
 	}
+	return t.View(fsys, pending), nil
+}
+
+// View returns a file system in which the segment ends as t says, in each directory for which pending returns true.
+func (t Tail) View(fsys vfs.FS, pending func(dir string) bool) vfs.FS {
 	p := patch{pending: pending, entries: []entry{{t.Position, t.Batch}}, truncates: true}
-	return &view{FS: fsys, patches: map[string][]patch{layout.LogName(t.Segment): {p}}}, nil
+	return &view{FS: fsys, patches: map[string][]patch{layout.LogName(t.Segment): {p}}}
 }

@@ -69,9 +69,9 @@ func (d *Dir) isExpected() (bool, error) {
 func (d *Dir) HasLostAll() (bool, error) {
 	if d.HasOwnState() { // a log has a state only after its first segment, and only a full truncation removes all
 		st := d.State
-		// A full disk omits the entry of such a truncation. An append after it would have left a note of the durable end.
+		// Before 0.11.0, a full disk omitted the entry of such a truncation. An append would have left a note of the durable end.
 		truncated := st.Truncations > 0 && st.TruncatedTo <= st.LogStartOffset && d.found.note == nil
-		return !d.Rewinds().IsEmptying() && (st.Clean == nil && !truncated && !d.isUnused() || st.DurableEnd > st.LogStartOffset), nil
+		return !d.incomplete && !d.Rewinds().IsEmptying() && (st.Clean == nil && !truncated && !d.isUnused() || st.DurableEnd > st.LogStartOffset), nil
 	}
 	if has, err := d.has(layout.ManifestName); has || err != nil {
 		return has, err

@@ -9,18 +9,37 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 )
 
-// LowerLines lowers this log's entries in the named checkpoint files of its log directory to at most
-// offset. A standalone log calls it during a truncation, as a Dir does. Otherwise the next broker
-// would treat records appended after the truncation as durable and clean, and drop tombstones before
-// the records they delete. Entries that are already lower are kept, and missing entries are not
-// added; both cases only cost a broker extra time.
-func (d *Dir) LowerLines(offset int64, names ...string) error {
-	return d.changeLines(func(old int64) int64 { return min(old, offset) }, names...)
+// LowerCheckpoints lowers the log's recovery point to filesEnd, and its entry in the cleaner checkpoint to offset. It
+// must precede a truncation. Otherwise the next broker would treat the records that are appended afterwards as durable
+// and clean, and drop tombstones before the records that they delete.
+func (d *Dir) LowerCheckpoints(filesEnd, offset int64) error {
+	if target := d.linkTarget(); target != nil {
+		if err := target.LowerCheckpoints(filesEnd, offset); err != nil {
+			return err
+		}
+	}
+	if d.Host != nil {
+		return d.Host.LowerEnd(filesEnd, offset)
+	}
+	return errors.Join(d.lowerLine(filesEnd, layout.RecoveryPointName), d.lowerLine(offset, layout.CleanerOffsetName))
 }
 
-// LowerEnd lowers this log's recovery point to filesEnd, and its entry in the cleaner checkpoint to offset.
-func (d *Dir) LowerEnd(filesEnd, offset int64) error {
-	return errors.Join(d.LowerLines(filesEnd, layout.RecoveryPointName), d.LowerLines(offset, layout.CleanerOffsetName))
+// LowerCheckpointedStart lowers the log's entry in the checkpoint of log starts, after a truncation.
+func (d *Dir) LowerCheckpointedStart(offset int64) error {
+	if target := d.linkTarget(); target != nil {
+		if err := target.LowerCheckpointedStart(offset); err != nil {
+			return err
+		}
+	}
+	if d.Host != nil {
+		return d.Host.LowerStart(offset)
+	}
+	return d.lowerLine(offset, layout.LogStartName)
+}
+
+// lowerLine keeps an entry that is already lower, and adds no missing one. Both only cost a broker time.
+func (d *Dir) lowerLine(offset int64, name string) error {
+	return d.changeLines(func(old int64) int64 { return min(old, offset) }, name)
 }
 
 // RaiseRecoveryLine raises or adds this log's entry in the recovery point checkpoint of its log directory. A standalone log

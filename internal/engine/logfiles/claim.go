@@ -17,8 +17,8 @@ import (
 )
 
 // Claim creates the directory if needed, and locks it. It calls the function `plan`, which reads the
-// log and may reject it. No lock file is created in a rejected directory, unless a journal replay had
-// to lock the directory first.
+// log and may reject it. No lock file is created in a rejected directory, unless a journal replay or the
+// completion of a truncation had to lock the directory first.
 func (d *Dir) Claim(plan func() error) error {
 	if err := d.refuseAbsent(); err != nil {
 		return err
@@ -27,9 +27,15 @@ func (d *Dir) Claim(plan func() error) error {
 }
 
 // ClaimToRepair is like Claim, and also creates the directory of a partition that has lost it.
-func (d *Dir) ClaimToRepair() error { return d.claim(func() error { return nil }) }
+func (d *Dir) ClaimToRepair() error {
+	if err := d.claim(func() error { return nil }); err != nil {
+		return err
+	}
+	return d.completeIfNeeded()
+}
 
 func (d *Dir) claim(plan func() error) error {
+	d.completes = true
 	if err := d.lockParent(); err != nil {
 		return err
 	}
@@ -148,7 +154,8 @@ func refuseLogDirectory(entries []fs.DirEntry) (err error) {
 	return err
 }
 
-// Lock locks the directory for this Log. The caller must call RemoveCleanMarker before any change.
+// Lock locks the directory for this Log, and completes what a crash has interrupted after its commit. The caller must
+// call RemoveCleanMarker before any other change.
 func (d *Dir) Lock() error {
 	if err := d.lockParent(); err != nil {
 		return err
@@ -156,11 +163,23 @@ func (d *Dir) Lock() error {
 	if err := d.notePlain(); err != nil { // before a lock file is created
 		return err
 	}
-	return d.lockAndReplay()
+	if err := d.lockAndReplay(); err != nil {
+		return err
+	}
+	d.completes = true
+	return d.completeIfNeeded()
+}
+
+// completeIfNeeded calls ReadState only if that has a new end to complete.
+func (d *Dir) completeIfNeeded() error {
+	if !HasIncompleteEnd(d.FS, d.Path) {
+		return nil
+	}
+	return d.ReadState()
 }
 
 // lockAndReplay locks the log, then restores the writes that survive only in a journal after a
-// power cut or a failed fsync, and completes an interrupted truncation.
+// power cut or a failed fsync, and completes the split of a batch.
 func (d *Dir) lockAndReplay() error {
 	err := d.lockOwn()
 	for _, root := range d.journalRoots() {
@@ -180,14 +199,33 @@ func WithJournal(fsys vfs.FS, dir string) (vfs.FS, int64, error) {
 	if p, ok := fsys.(*Pinned); ok && p.isLog(dir) {
 		return p, p.InJournal, nil
 	}
-	if abs, err := vfs.Abs(fsys, dir); err == nil { // "." has no parent in its name
-		dir = abs
-	}
+	dir = absolute(fsys, dir)
 	fsys, err := journal.ViewTail(fsys, dir)
 	if err != nil {
 		return nil, 0, err
 	}
 	return journal.View(fsys, logDirectories(fsys, dir), dir)
+}
+
+// AsLocked is WithJournal for a reader that does not call ReadAsReader. The log also reads as if its new end were complete.
+func AsLocked(fsys vfs.FS, dir string) (vfs.FS, int64, error) {
+	fsys, inJournal, err := WithJournal(fsys, dir)
+	if err != nil {
+		return nil, 0, err
+	}
+	d := New(fsys, absolute(fsys, dir), true)
+	if d.ReadState() == nil { // the caller gets any error when it reads the state itself
+		err = d.viewIncomplete()
+	}
+	return d.FS, inJournal, err
+}
+
+// absolute returns a name that has the parent of dir, which "." has not.
+func absolute(fsys vfs.FS, dir string) string {
+	if abs, err := vfs.Abs(fsys, dir); err == nil {
+		return abs
+	}
+	return dir
 }
 
 // JournalMissing reports whether the log has a tag, but its log directory has no journal. Such a log was
@@ -276,7 +314,12 @@ func (d *Dir) lockParent() error {
 	return nil
 }
 
-func (d *Dir) lockOwn() error {
+// lockOwn does nothing after its first success.
+func (d *Dir) lockOwn() (err error) {
+	if d.locked {
+		return nil
+	}
+	defer func() { d.locked = err == nil }()
 	if d.Host != nil {
 		if err := d.checkAlone(); err != nil {
 			return err
@@ -313,7 +356,7 @@ func (d *Dir) checkAlone() error {
 // Unlock releases the locks.
 func (d *Dir) Unlock() (err error) {
 	d.mu.Lock()
-	d.unlocked = true
+	d.unlocked, d.locked, d.completes = true, false, false
 	d.mu.Unlock()
 	for _, lock := range slices.Backward(d.locks) {
 		err = errors.Join(err, lock.Close())

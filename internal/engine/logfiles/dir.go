@@ -67,9 +67,11 @@ type Dir struct {
 	wasClosed   bool // the state recorded a clean close when it was read
 	brokerHadIt bool // a broker may have changed the log since the manifest was written
 	checked     bool // Findings has the results of Check
-	unlocked    bool
-	asRead      [5]int64           // see Changed
-	sealed      []manifest.Segment // as Check has found them
+	// incomplete says that the files may lack the manifest's new end. If `completes` is set, ReadState completes it.
+	incomplete, completes bool
+	locked, unlocked      bool
+	asRead                [5]int64           // see Changed
+	sealed                []manifest.Segment // as Check has found them
 	// manifestChanged caches manifestTime.
 	manifestChanged int64
 	// brokerCleaned says that a broker has compacted the log since seglog last wrote it.
@@ -145,6 +147,13 @@ type Host interface {
 	IsBrokers() bool
 	// BrokerMetadata returns that broker's metadata, or nil.
 	BrokerMetadata() *brokermeta.Metadata
+	// HasCoordinators reports whether a coordinator may have stored anything in the log directory.
+	HasCoordinators() bool
+	// DrawOnReserve frees the reserved disk space, and reports whether to repeat the write that has failed.
+	DrawOnReserve(cause error) (retry bool)
+	// LowerEnd and LowerStart lower the log's entries in the checkpoint files.
+	LowerEnd(filesEnd, offset int64) error
+	LowerStart(offset int64) error
 }
 
 // Findings records the problems that opening the log found in its files, and the repairs that it
@@ -176,7 +185,7 @@ func New(fsys vfs.FS, path string, readOnly bool) *Dir {
 	d.Points = resume.Files{FS: fsys, Dir: path, CheckPath: d.CheckPath}
 	d.stateFiles = checkpoint.StateFiles{FS: fsys, Dir: path}
 	d.manifest.FS, d.manifest.Path = fsys, filepath.Join(path, layout.ManifestName)
-	d.SegmentOptions = func() segment.Options { return segment.Options{FS: fsys, ReadOnly: readOnly} }
+	d.SegmentOptions = func() segment.Options { return segment.Options{FS: d.FS, ReadOnly: readOnly} }
 	return d
 }
 

@@ -10,22 +10,34 @@ import (
 )
 
 // Survey reads the state, returns the valid segments under their current file names, and calls Check. It
-// changes nothing. A reader passes the base offsets that it has seen before.
-func (d *Dir) Survey(known ...int64) (found Segments, err error) {
+// changes nothing that ReadState does not.
+func (d *Dir) Survey() (found Segments, err error) {
 	if d.readOnly {
-		err = d.checkExists()
-		d.TopicID()
-	}
-	if err == nil {
+		err = d.ReadAsReader()
+	} else {
 		err = d.ReadState()
 	}
 	if err != nil {
 		return found, err
 	}
-	return d.Resurvey(known...)
+	return d.Resurvey()
 }
 
-// Resurvey is like Survey, but keeps the state and the manifest that are in memory.
+// ReadAsReader is the first step of a reader's Survey. If the log has an incomplete new end, it replaces d.FS with a
+// view of the result, through which the segments must be opened.
+func (d *Dir) ReadAsReader() error {
+	if err := d.checkExists(); err != nil {
+		return err
+	}
+	d.TopicID()
+	if err := d.ReadState(); err != nil {
+		return err
+	}
+	return d.viewIncomplete()
+}
+
+// Resurvey is like Survey, but keeps the state and the manifest that are in memory. A reader passes the base
+// offsets that it has seen before.
 func (d *Dir) Resurvey(known ...int64) (found Segments, err error) {
 	if d.readOnly {
 		found, err = d.surveyReadOnly(known)

@@ -51,20 +51,21 @@ func Pin(fsys vfs.FS, path string, from, to int64) (*Pinned, error) {
 func PinStill(fsys vfs.FS, path string) (*Pinned, error) { return pinRange(fsys, path, 0, 0, true) }
 
 func pinRange(fsys vfs.FS, path string, from, to int64, still bool) (_ *Pinned, err error) {
-	fsys, inJournal, err := WithJournal(fsys, path)
+	before := New(fsys, path, true) // first, so that it shows a truncation which the view has missed
+	if !before.LockedElsewhere() || before.ReadState() != nil {
+		before = nil
+	}
+	fsys, inJournal, err := AsLocked(fsys, path)
 	if err != nil {
 		return nil, err
 	}
-	p := &Pinned{FS: fsys, InJournal: inJournal, dir: New(fsys, path, true), pins: map[int64]*pin{}, free: vfs.FileLimit() / 2}
+	p := &Pinned{FS: fsys, InJournal: inJournal, dir: New(fsys, path, true), before: before, pins: map[int64]*pin{}, free: vfs.FileLimit() / 2}
 	p.dirInfo, err = fsys.Stat(path)
 	if err != nil {
 		return nil, err
 	}
 	if abs, err := vfs.Abs(fsys, path); err == nil {
 		p.resolved = Located(fsys, abs)
-	}
-	if before := New(fsys, path, true); before.LockedElsewhere() && before.ReadState() == nil {
-		p.before = before
 	}
 	p.dir.Retry(func() bool {
 		p.Found, err = p.dir.Find(p.Bases, true)

@@ -36,7 +36,8 @@ func (d *Dir) RecordEdits(edits ...manifest.Edit) error {
 	return d.Record(func(*manifest.Manifest) []manifest.Edit { return edits })
 }
 
-// RecordStart raises the first local offset without a write of the state files.
+// RecordStart raises the first local offset without a write of the state files. Unlike with Commit, the edit stays in
+// memory after an error, because readers already have that start.
 func (d *Dir) RecordStart(offset int64) error {
 	return d.Record(func(*manifest.Manifest) []manifest.Edit {
 		next := d.State
@@ -72,32 +73,43 @@ func (d *Dir) flushManifest() error {
 	return d.manifest.Flush()
 }
 
-// ListSealed lists the segments below the segment `next`, and the gap that begins at `end`. Without a gap, that
-// segment must have a durable name; with one, see isUndoneRoll. The function `from` yields the log's segments from an
-// offset on. The segments must be trimmed and synced.
-// A crash may lose the edits, unless there is a gap: Check then reads where these segments end.
-func (d *Dir) ListSealed(from func(int64) iter.Seq[*segment.Segment], end, next int64) error {
+// ListSealed lists the segments below the segment `next`, which must have a durable name. The function `from` yields
+// the log's segments from an offset on. The segments must be trimmed and synced. A crash may lose the edits: Check then
+// reads where these segments end.
+func (d *Dir) ListSealed(from func(int64) iter.Seq[*segment.Segment], next int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.incomplete { // a log that has failed after a commit may still have the removed segments
+		return nil
+	}
 	var edits []manifest.Edit
 	var last *segment.Segment
-	list := func(end, next int64) {
+	list := func(next int64) {
 		if last != nil && last.Base() >= d.Manifest().End() {
-			entry := manifest.Segment{Base: last.Base(), End: end, Next: next, Size: last.End()}
-			edits = append(edits, manifest.List(d.identify(entry)))
-			edits = append(append(edits, d.timesOf(entry)...), d.sumOf(last)...)
+			edits = append(edits, d.editsFor(last, next, next)...)
 		}
 	}
 	for s := range from(d.Manifest().End()) {
 		if s.Base() >= next {
 			break
 		}
-		list(s.Base(), s.Base())
+		list(s.Base())
 		last = s
 	}
-	list(end, next)
-	d.manifest.Note(end < next, edits...)
+	list(next)
+	d.manifest.Note(false, edits...)
 	return d.flushManifest()
+}
+
+// ListBeforeGap adds the content of a trimmed segment to the entry that a new end has given it. A crash may lose that.
+func (d *Dir) ListBeforeGap(s *segment.Segment, e manifest.NewEnd) {
+	d.Note(d.editsFor(s, e.End, e.Offset)...)
+}
+
+// editsFor returns the edits that list a sealed segment.
+func (d *Dir) editsFor(s *segment.Segment, end, next int64) []manifest.Edit {
+	entry := manifest.Segment{Base: s.Base(), End: end, Next: next, Size: s.End()}
+	return slices.Concat([]manifest.Edit{manifest.List(d.identify(entry))}, d.timesOf(entry), d.sumOf(s))
 }
 
 func (d *Dir) timesOf(s manifest.Segment) []manifest.Edit {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog/internal/engine/removal"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -23,7 +24,14 @@ const UnknownOffset = math.MaxInt64
 // unknown if there are no checkpoints. If no broker has loaded the log since seglog last wrote it,
 // the state files take precedence, because the checkpoints were then written by a Dir and may be
 // stale.
-func (d *Dir) ReadState() error { return d.readState(false) }
+//
+// After Claim or Lock, ReadState also completes a truncation or a roll that the manifest has committed.
+func (d *Dir) ReadState() error {
+	if err := d.readState(false); err != nil || !d.incomplete || !d.completes {
+		return err
+	}
+	return d.complete()
+}
 
 // readState implements ReadState. `cleanedElsewhere` says that a broker has compacted the log in another directory.
 func (d *Dir) readState(cleanedElsewhere bool) (err error) {
@@ -44,11 +52,16 @@ func (d *Dir) readState(cleanedElsewhere bool) (err error) {
 		(cleanedElsewhere || d.InBrokersDirectory() || err != nil && !kept && !d.wasShipped(broker))
 	d.brokerCleaned = cleanedElsewhere || d.brokerHadIt && broker.FirstDirty > state.FirstDirty
 	d.recorded = kept && !d.brokerHadIt && m.ID != 0 && m.Number >= state.Manifest
+	d.incomplete = d.recorded && err == nil && removal.IsIncomplete(m.NewEnd, state, d.noBrokerSince)
+	if d.incomplete {
+		state.Truncations = m.Truncations
+		removal.Follow(&state, m.NewEnd)
+	}
 	// The checkpoints lag the state, unless that is lost, or the log has been replaced by an older copy of itself.
 	var checkpointed int64
 	if !d.brokerHadIt && (kept || d.noBrokerSince) && broker.RecoveryPoint < UnknownOffset && broker.RecoveryPoint > state.RecoveryPoint {
 		checkpointed = broker.RecoveryPoint
-		if d.Rewinds().TruncatedTo() < checkpointed { // while the log was detached
+		if d.incomplete || d.Rewinds().TruncatedTo() < checkpointed { // the latter while the log was detached
 			checkpointed = 0
 		}
 	}
@@ -87,13 +100,14 @@ func (d *Dir) readState(cleanedElsewhere bool) (err error) {
 		if st.Truncations != m.Truncations {
 			st.Truncations, st.TruncatedTo = m.Truncations, 0
 		}
-		if d.isUndoneRoll(m) {
+		if !d.incomplete && d.isUndoneRoll(m) {
 			d.manifest.Note(true, manifest.Unlist(m.End()-1))
 			m = d.Manifest()
 		}
-		st.LogStartOffset, st.KnownGaps = max(st.LogStartOffset, m.Start), max(st.KnownGaps, m.GapsBelow())
 		st.Offloaded = st.Offloaded || !d.HasOwnState() && m.Offloaded
-		d.GapsBelow, checkpointed = max(d.GapsBelow, m.End()), max(checkpointed, m.End())
+		removal.FollowStart(st, m)
+		st.KnownGaps = max(st.KnownGaps, m.GapsBelow())
+		d.GapsBelow, checkpointed = max(d.GapsBelow, m.End(), st.LogStartOffset), max(checkpointed, m.End())
 		if st.LogStartOffset != m.Start {
 			d.manifest.Note(false, manifest.Start(st.LogStartOffset, st.Offloaded))
 		}
@@ -112,7 +126,7 @@ func (d *Dir) readState(cleanedElsewhere bool) (err error) {
 }
 
 // isUndoneRoll reports whether m ends with a roll after a gap that the state has not confirmed, and whose new
-// segment is absent. A crash has come before its creation, or a full disk has kept the log from recording its removal.
+// segment is absent. Releases before 0.11.0 left that if they crashed in the roll, or undid it on a full disk.
 func (d *Dir) isUndoneRoll(m *manifest.Manifest) bool {
 	if end := m.End(); end <= d.State.RecoveryPoint || end > m.GapsBelow() {
 		return false
@@ -225,6 +239,9 @@ func (d *Dir) ChangeState(change func(*checkpoint.State)) error {
 	if d.recorded {
 		_ = d.flushManifest() // the state names only what is on disk
 		next.Manifest = d.manifest.Durable
+		if d.incomplete {
+			next.Manifest = min(next.Manifest, d.Manifest().NewEnd.Number-1)
+		}
 	} else if !d.brokerHadIt {
 		next.Manifest = d.State.Manifest
 	}
@@ -237,6 +254,10 @@ func (d *Dir) ChangeState(change func(*checkpoint.State)) error {
 	if m := d.Manifest(); d.recorded && (m.Start != next.LogStartOffset || m.Offloaded != next.Offloaded) {
 		d.manifest.Note(false, start)
 		_ = d.flushManifest() // the state has it
+	}
+	if n := d.Manifest().NewEnd.Number; d.recorded && n != 0 && n <= next.Manifest && !d.pending.Load() {
+		d.manifest.Note(false, manifest.Completed()) // so that an older state does not repeat it
+		_ = d.flushManifest()
 	}
 	return nil
 }
@@ -268,6 +289,9 @@ func (d *Dir) WritePending() error {
 	d.mode = allowFullDisk
 	return d.ChangeState(func(*checkpoint.State) {})
 }
+
+// SaveState writes the state as it is in memory.
+func (d *Dir) SaveState() error { return d.ChangeState(func(*checkpoint.State) {}) }
 
 // SyncState makes both copies of the state durable.
 func (d *Dir) SyncState() error {

@@ -2,7 +2,6 @@ package revisions
 
 import (
 	"encoding/binary"
-	"math/rand/v2"
 	"slices"
 
 	"github.com/seglog/seglog/internal/base/crc32c"
@@ -80,16 +79,21 @@ func thinnedBelow(st checkpoint.State, m *manifest.Manifest) int64 {
 	return Harmless(st)
 }
 
-// Truncate changes the state of a log that is truncated at an offset. If compaction has removed records in favor of
-// those from there on, a reader may have a value that the log has lost, or may never get one that has replaced it.
-func Truncate(st *checkpoint.State, m *manifest.Manifest, offset int64) {
-	if offset < thinnedBelow(*st, m) {
-		st.Expired, st.ExpiredByCut = offset, 1+rand.Int64N(maxCutID)
-	}
-	st.FirstDirty = min(st.FirstDirty, offset)
+// Thins reports whether compaction may have removed records in favor of those from an offset on. After a truncation
+// there, a reader may have a value that the log has lost, or may never get one that has replaced it.
+func Thins(st checkpoint.State, m *manifest.Manifest, offset int64) bool {
+	return offset < thinnedBelow(st, m)
 }
 
-// maxCutID leaves room in seglog.state.
+// Truncate changes the state of a log that is truncated.
+func Truncate(st *checkpoint.State, e manifest.NewEnd) {
+	if e.Has(manifest.Thinned) {
+		st.Expired, st.ExpiredByCut = e.Offset, 1+e.ID%maxCutID
+	}
+	st.FirstDirty = min(st.FirstDirty, e.Offset)
+}
+
+// maxCutID keeps a revision short.
 const maxCutID = 999_999
 
 // Missed returns the cause for a reader that has not reached checkpoint.State.Expired.

@@ -20,7 +20,7 @@ func TestCompletedAddsOnlyTheRewindsThatTheDirectoryLacks(t *testing.T) {
 	require.NoError(t, write(disk, "data", []Rewind{named(passed)}))
 	require.NoError(t, write(disk, "data/orders-0", []Rewind{passed, awaiting, inDoubt}))
 
-	data, err := Ledger{FS: disk, Dir: "data"}.Completed(map[string]int64{"orders-0": 9})
+	data, err := Ledger{FS: disk, Dir: "data"}.Completed(map[string]Closed{"orders-0": {disk, 9}})
 	require.NoError(t, err)
 	require.Equal(t, string(encode([]Rewind{named(passed), named(awaiting)})), string(data))
 }

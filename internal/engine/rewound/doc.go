@@ -18,7 +18,7 @@
 //
 // The file lies in the log directory while coordinators have yet to act on a truncation, or on a possible
 // loss of acknowledged records. They act by resetting their clients. The file is replaced atomically, before
-// the records are removed. A process that does not hold the whole directory locks seglog.checkpoints.lock for
+// the records are removed, and for a truncation after its commit. A process that does not hold the whole directory locks seglog.checkpoints.lock for
 // that.
 //
 // An empty file means that the whole directory was restored. Otherwise the first line is the version, and the
@@ -44,13 +44,14 @@
 //	Emptying   Only in a log's own file; see below.
 //	Producers  The transactional producers whose batches a truncation has removed, by id. Each has the
 //	           first marker that it lost, if any: {"7":{"Offset":5,"Epoch":2,"Commit":true}}
+//	Truncation Since 0.11.0: the log's count of truncations with this one. Merged entries keep the lowest.
 //
 // An entry is removed once the log has been opened, and all the coordinators that the directory has are done.
 // A restore waits only for __transaction_state. Opened entries with the same Log, Done and Truncated are
 // merged into the newest, which gets the lowest End. In a Kafka broker's directory up to four stay apart.
 //
-// A restore, a takeover and a promotion lower the End of each truncation to the end of the copied log. A promotion
-// does not know that end if the log is damaged, or needs its store.
+// A restore, a takeover and a promotion set the End of a truncation to the end of the copied log, if that is lower or
+// the copy has not had the truncation. A promotion does not know that end if the log is damaged, or needs its store.
 //
 // docs/reference/format/directory-layout.md#a-damaged-list-of-rewinds says what happens if the file is
 // damaged.
@@ -65,11 +66,8 @@
 // A partition that is opened outside its log directory, for example through the target of a link, keeps these
 // entries. It adds its truncations, with "." in Done.
 //
-// During a truncation into a gap, the file has an entry for it. An open lowers the End of each truncation in the file
-// to the log end.
-//
-// During a truncation of all records, the file has an entry with "Emptying":true. It says that absent
-// segments are no loss.
+// An open lowers the End of each truncation in the file to the log end. An entry with "Emptying":true says that a release
+// before 0.11.0 was removing all records, so that absent segments are no loss.
 //
 // If a transaction in a single log is in doubt, one entry with Opened stays until an open finds that this
 // transaction has ended. A damaged file counts as a rewind to the log end, and an open for writing or a

@@ -30,6 +30,8 @@ type Rewind struct {
 	Truncated bool      `json:",omitempty"`
 	Emptying  bool      `json:",omitempty"`
 	Producers Producers `json:",omitempty"`
+
+	Truncation int64 `json:",omitempty"`
 }
 
 const (
@@ -45,8 +47,11 @@ var ErrDamaged = errors.New("damaged, or not at " + header)
 
 // New returns a rewind to the offset `end` that happens now.
 func New(end int64) Rewind {
-	return Rewind{Log: ThisLog, End: end, ID: 1 + rand.Int64N(1<<53), Time: time.Now().UnixMilli()}
+	return Rewind{Log: ThisLog, End: end, ID: NewID(), Time: time.Now().UnixMilli()}
 }
+
+// NewID returns a random Rewind.ID.
+func NewID() int64 { return 1 + rand.Int64N(1<<53) }
 
 // Is reports whether r and other are the same event.
 func (r Rewind) Is(other Rewind) bool {

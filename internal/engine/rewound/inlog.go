@@ -39,25 +39,30 @@ func (l InLog) Pending(end int64) ([]Rewind, error) {
 
 // RecordTruncation keeps r for the log directory, which the open log cannot reach.
 func (l InLog) RecordTruncation(r Rewind) error {
+	_, err := update(l.FS, l.Path, r.addToLog)
+	return err
+}
+
+// Including returns the content of the file after RecordTruncation, and changes nothing. A damaged file stays as it is.
+func (l InLog) Including(r Rewind) ([]byte, error) {
+	all, err := read(l.FS, l.Path)
+	if errors.Is(err, ErrDamaged) {
+		return vfs.ReadFile(l.FS, pathIn(l.Path), maxFile)
+	}
+	return encode(r.addToLog(all)), err
+}
+
+func (r Rewind) addToLog(all []Rewind) []Rewind {
+	if slices.ContainsFunc(all, r.Is) {
+		return all
+	}
 	r.Opened = false
-	_, err := update(l.FS, l.Path, func(all []Rewind) []Rewind { return keptForDirectory(append(all, r)) })
-	return err
-}
-
-// Keep adds r, and merges it with no other entry, so that Remove can find it.
-func (l InLog) Keep(r Rewind) error {
-	_, err := update(l.FS, l.Path, func(all []Rewind) []Rewind { return append(all, r) })
-	return err
-}
-
-// Remove undoes Keep.
-func (l InLog) Remove(r Rewind) error {
-	_, err := update(l.FS, l.Path, func(all []Rewind) []Rewind { return slices.DeleteFunc(all, r.Is) })
-	return err
+	return keptForDirectory(append(all, r))
 }
 
 // LowerTruncations caps the truncations that await the log directory at the end of the opened log. That end is lower if
-// a crash has interrupted a truncation into a gap. It returns all rewinds, also if it cannot write them.
+// the log has lost records since, or if a release before 0.11.0 has crashed in a truncation into a gap. It returns all
+// rewinds, also if it cannot write them.
 func (l InLog) LowerTruncations(end int64) ([]Rewind, error) {
 	return update(l.FS, l.Path, func(all []Rewind) []Rewind {
 		for i, r := range all {
@@ -114,29 +119,11 @@ func (l InLog) Done(doubtBelow int64, detached bool) error {
 	return write(l.FS, l.Path, nil) // the next open would apply the old entries again
 }
 
-// WhileEmptying calls cut, which removes all records. A crash in it can leave the log without a segment at its start,
-// so an entry says meanwhile that this is no loss. A full disk omits the entry.
-func (l InLog) WhileEmptying(cut func() error) error {
-	_, err := update(l.FS, l.Path, func(all []Rewind) []Rewind {
-		return append(all, Rewind{Log: ThisLog, Opened: true, Emptying: true})
-	})
-	if err != nil && !vfs.IsNoSpace(err) {
-		return err
-	}
-	if err := cut(); err != nil {
-		return err
-	}
-	_, err = update(l.FS, l.Path, func(all []Rewind) []Rewind { return slices.DeleteFunc(all, isEmptying) })
-	return err
-}
-
-// IsEmptying reports whether a call of WhileEmptying has not finished.
+// IsEmptying reports whether a release before 0.11.0 has crashed while it removed all records.
 func (l InLog) IsEmptying() bool {
 	all, _ := read(l.FS, l.Path) // an unreadable file explains nothing
-	return slices.ContainsFunc(all, isEmptying)
+	return slices.ContainsFunc(all, func(r Rewind) bool { return r.Emptying })
 }
-
-func isEmptying(r Rewind) bool { return r.Emptying }
 
 func (l InLog) lastEpoch() int32 {
 	epochs, _ := leaderepoch.ReadFile(l.FS, filepath.Join(l.Path, layout.LeaderEpochCheckpointName)) // it may be lost too

@@ -78,14 +78,17 @@ func (l Ledger) RecordRestore() error {
 	return err
 }
 
-// LowerTruncations caps each truncation at the end of its log, if `ends` has that log. A restored log ends below its
-// truncation if the copy is older, or was made after a crash in a truncation into a gap. A damaged file is left for
-// the open to report.
-func (l Ledger) LowerTruncations(ends map[string]int64) error {
+// Copy is a restored log. Truncations is its count, or Never if its records may be of a later time than that.
+type Copy struct{ End, Truncations int64 }
+
+// FitTruncations adapts the truncations to the restored logs, which may be older. A group then goes back to the end of a
+// log that is shorter, and no further than that if the log has not had the truncation. A damaged file is left for the
+// open to report.
+func (l Ledger) FitTruncations(copies map[string]Copy) error {
 	_, err := l.change(func(all []Rewind) []Rewind {
 		for i, r := range all {
-			if end, known := ends[r.Log]; known && r.Truncated {
-				all[i].End = min(r.End, end)
+			if c, known := copies[r.Log]; known && r.Truncated && (c.End < r.End || c.Truncations < r.Truncation) {
+				all[i].End = c.End
 			}
 		}
 		return all
@@ -96,10 +99,15 @@ func (l Ledger) LowerTruncations(ends map[string]int64) error {
 	return err
 }
 
-// Completed returns the content of the ledger's file with the rewinds added that closed logs still keep for it. `ends`
-// has the ends of those logs. It changes no file. The result is nil if there is nothing to add, or if the ledger is
-// damaged, which an open reports.
-func (l Ledger) Completed(ends map[string]int64) ([]byte, error) {
+// Closed is a log that has no writer. FS is the file system through which it is read.
+type Closed struct {
+	FS  vfs.FS
+	End int64
+}
+
+// Completed returns the content of the ledger's file with the rewinds added that closed logs still keep for it. It
+// changes no file. The result is nil if there is nothing to add, or if the ledger is damaged, which an open reports.
+func (l Ledger) Completed(logs map[string]Closed) ([]byte, error) {
 	all, err := l.Pending()
 	if errors.Is(err, ErrDamaged) {
 		return nil, nil
@@ -107,10 +115,10 @@ func (l Ledger) Completed(ends map[string]int64) ([]byte, error) {
 		return nil, err
 	}
 	stored := len(all)
-	for _, name := range slices.Sorted(maps.Keys(ends)) {
-		kept, err := read(l.FS, filepath.Join(l.Dir, name))
+	for _, name := range slices.Sorted(maps.Keys(logs)) {
+		kept, err := read(logs[name].FS, filepath.Join(l.Dir, name))
 		if errors.Is(err, ErrDamaged) {
-			kept = []Rewind{New(ends[name])}
+			kept = []Rewind{New(logs[name].End)}
 		} else if err != nil {
 			return nil, err
 		}

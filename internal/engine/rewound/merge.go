@@ -78,7 +78,7 @@ func merge(all []Rewind, limit int, eligible func(Rewind) bool) (left []Rewind) 
 
 // include gives r the effect of an earlier rewind too.
 func (r *Rewind) include(earlier Rewind) {
-	r.End = min(r.End, earlier.End)
+	r.End, r.Truncation = min(r.End, earlier.End), min(r.Truncation, earlier.Truncation)
 	joined := Producers{}
 	maps.Copy(joined, r.Producers)
 	for id, m := range earlier.Producers {

@@ -51,11 +51,3 @@ func (w *Rewriter) flushBelow(offset int64) error {
 	// FlushSealed ignores errors writing the state file, so write it again to get the error.
 	return cmp.Or(w.files.ChangeState(func(*checkpoint.State) {}), errors.New("the recovery point did not advance past the segment"))
 }
-
-// Truncated lowers State.Joined and State.Packed to the new log end offset. If that fails, the only
-// effect is that records appended later are treated as already packed.
-func (w *Rewriter) Truncated(end int64) {
-	if st := w.files.StateNow(); max(st.Joined, st.Packed) > end {
-		_ = w.files.ChangeState(func(st *checkpoint.State) { st.Joined, st.Packed = min(st.Joined, end), min(st.Packed, end) })
-	}
-}

@@ -9,8 +9,6 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-const version = 0
-
 var (
 	// ErrCorrupt is the error that every *CorruptError matches with errors.Is.
 	ErrCorrupt = errors.New("corrupt checkpoint")
@@ -66,6 +64,8 @@ func ReadFile(fsys vfs.FS, path string, limit int64) ([]byte, error) {
 
 // A Format is one kind of checkpoint. Its functions are pure.
 type Format[T any] struct {
+	// Version is written to the first line. Lower versions are read too.
+	Version int
 	// Entry describes a line in words, such as "topic partition offset".
 	Entry string
 	// Parse parses one line, without the line ending. It returns false if the line is malformed.
@@ -76,7 +76,7 @@ type Format[T any] struct {
 
 // Encode appends a whole file that holds entries to dst.
 func (f Format[T]) Encode(dst []byte, entries []T) []byte {
-	dst = strconv.AppendInt(dst, version, 10)
+	dst = strconv.AppendInt(dst, int64(f.Version), 10)
 	dst = append(dst, '\n')
 	dst = strconv.AppendInt(dst, int64(len(entries)), 10)
 	dst = append(dst, '\n')
@@ -110,8 +110,8 @@ func (f Format[T]) Salvage(data []byte) (entries []T, problems []*CorruptError, 
 		return nil, nil, nil
 	}
 	head, rest := cutLine(string(data))
-	if n, err := strconv.Atoi(head); err != nil || n != version {
-		return nil, nil, &CorruptError{Line: 1, Expected: "version 0", Found: head}
+	if n, err := strconv.Atoi(head); err != nil || n < 0 || n > f.Version {
+		return nil, nil, &CorruptError{Line: 1, Expected: "version " + strconv.Itoa(f.Version), Found: head}
 	}
 	if rest == "" {
 		return nil, nil, nil

@@ -14,11 +14,11 @@
 // # The file seglog.state
 //
 // Each log stores its [State] in the file seglog.state, and once more in seglog.state.copy. The file has the
-// shape of Kafka's checkpoints: a line with the version 0, a line with the number of entries, and a line for
+// shape of Kafka's checkpoints: a line with the version 1, a line with the number of entries, and a line for
 // each entry. An entry is a key, a space and a decimal number that is not negative. The last line has the
 // CRC-32C of all bytes before it. If that is wrong or missing, the file is not used.
 //
-//	0
+//	1
 //	8
 //	log-start-offset 0
 //	recovery-point 41022
@@ -28,7 +28,9 @@
 //	clean-size 1048576
 //	sequence 7
 //	padding ................................................................................................................................................................................................................................................................................................................................................................
-//	crc c31a0d2c
+//	crc 8b037c98
+//
+// Version 0, which releases before 0.11.0 wrote, always has 512 bytes, and lacks the keys that did not fit.
 //
 // Only the first two keys are required. A missing number counts as 0, unknown keys are skipped, and a known
 // key must not appear twice. An older release drops the keys that it does not know when it writes the file;
@@ -78,26 +80,25 @@
 //	timed-above         since 0.10.0: one more than an offset from which each batch has its largest
 //	                    timestamp in its header. An open for writing sets it if it is absent. It is
 //	                    removed before a batch without that timestamp is copied.
-//	manifest            the number of a change that seglog.manifest has on disk; it is missing if the
-//	                    last writer kept no manifest
+//	manifest            the number of a change that seglog.manifest has on disk. It stays below that of
+//	                    an "end" until the files have it, and is missing if the last writer kept no manifest.
 //	durable-end-offset  an offset that the log has reached on disk
 //	clean-end-offset    after a clean close: the log end offset
 //	clean-segment       after a clean close: the base offset of the last segment
 //	clean-size          after a clean close: the size of that segment's .log file
 //	clean-crc           after a clean close of a log that was ever truncated: the CRC of its last batch
 //	sequence            the number of this change of the state
-//	padding             dots instead of a number, so that the file has 512 bytes
+//	padding             dots instead of a number, so that the size is a multiple of 512 bytes
 //
 // The keys clean-end-offset, clean-segment and clean-size appear together, and hold only while the segment
 // has that size.
 //
 // The recovery point may lie in a gap above the last record. A log that ends below its durable end has lost
-// durable records. A truncation lowers both offsets before it removes anything. It lowers the log start only
-// afterwards, so that a crash brings no deleted record back.
+// durable records. The manifest commits a new start and a new end first, so the state may lag; see package removal.
 //
 // Both files are overwritten in place, as [StateFiles] explains. With an even sequence, seglog.state is
 // written and synced first, and with an odd one the copy is. After a crash one file may be older, or damaged
-// if the disk does not write 512 bytes atomically. A reader takes the valid file with the higher sequence. A
+// if the disk does not write it atomically. A reader takes the valid file with the higher sequence. A
 // file that has a second hard link is not overwritten, but replaced by a rename.
 //
 // If both files are lost, the next open checks all segments and takes the log start from the manifest. In a

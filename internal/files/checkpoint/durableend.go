@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -26,8 +26,6 @@ const (
 	durableVersion = 1
 	durableCRCAt   = DurableSlotSize - 4
 )
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // DurableEnd is what a writer has noted after a sync.
 type DurableEnd struct {
@@ -52,12 +50,12 @@ func (e *DurableEnd) Put(slot []byte) {
 		binary.BigEndian.PutUint64(slot[8+8*i:], uint64(n))
 	}
 	binary.BigEndian.PutUint32(slot[56:], uint32(e.Truncations))
-	binary.BigEndian.PutUint32(slot[durableCRCAt:], crc32.Checksum(slot[:durableCRCAt], castagnoli))
+	binary.BigEndian.PutUint32(slot[durableCRCAt:], crc32c.Sum(slot[:durableCRCAt]))
 }
 
 func parseDurableEnd(slot []byte) *DurableEnd {
 	if string(slot[:4]) != durableMagic || binary.BigEndian.Uint32(slot[4:]) != durableVersion ||
-		binary.BigEndian.Uint32(slot[durableCRCAt:]) != crc32.Checksum(slot[:durableCRCAt], castagnoli) {
+		binary.BigEndian.Uint32(slot[durableCRCAt:]) != crc32c.Sum(slot[:durableCRCAt]) {
 		return nil
 	}
 	field := func(i int) int64 { return int64(binary.BigEndian.Uint64(slot[8+8*i:])) }

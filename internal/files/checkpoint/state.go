@@ -2,12 +2,12 @@ package checkpoint
 
 import (
 	"fmt"
-	"hash/crc32"
 	"math"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -51,9 +51,10 @@ const (
 )
 
 const (
-	// stateFileSize is the size of one disk sector. The state fits even if every number has its
-	// maximum value.
-	stateFileSize = 512
+	// stateVersion 0 had at most one sector, and omitted keys that did not fit.
+	stateVersion = 1
+	// The file fills whole sectors. Most states need only one, which a disk writes atomically.
+	sectorSize = 512
 	// maxStateFile allows for keys that later versions may add.
 	maxStateFile = 64 << 10
 )
@@ -99,8 +100,8 @@ type State struct {
 	Truncations int64
 	// TruncatedTo is the offset of the last truncation. It is 0 if that one removed all records.
 	TruncatedTo int64
-	// Manifest is the number of a change that seglog.manifest has on disk. A release before 0.5.0 drops the
-	// key, which shows that the manifest is outdated.
+	// Manifest is the number of a change that seglog.manifest has on disk. It stays below that of a new end until the
+	// files have it. A release before 0.5.0 drops the key, which shows that the manifest is outdated.
 	Manifest int64
 	// Epochs says who chooses the leader epochs. A release before 0.6.0 drops the key.
 	Epochs EpochOwner
@@ -202,7 +203,8 @@ type stateLine struct {
 
 func stateLines() Format[stateLine] {
 	return Format[stateLine]{
-		Entry: "key value",
+		Version: stateVersion,
+		Entry:   "key value",
 		Parse: func(line string) (stateLine, bool) {
 			key, value, found := strings.Cut(line, " ")
 			return stateLine{key, value}, found && key != ""
@@ -324,11 +326,10 @@ func cutChecksum(data []byte) ([]byte, error) {
 
 // appendChecksum appends the checksum line for body to dst.
 func appendChecksum(dst, body []byte) []byte {
-	crc := crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli))
-	return fmt.Appendf(dst, "%s%08x\n", crcWord, crc)
+	return fmt.Appendf(dst, "%s%08x\n", crcWord, crc32c.Sum(body))
 }
 
-// AppendState appends the encoding of s to dst. The encoding is always stateFileSize bytes long.
+// AppendState appends the encoding of s to dst. Its size is a multiple of sectorSize.
 func AppendState(dst []byte, s State) []byte {
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
 	lines := []stateLine{
@@ -384,37 +385,7 @@ func AppendState(dst []byte, s State) []byte {
 		addUnlessZero(keyCleanCRC, int64(s.Clean.LastCRC))
 	}
 	lines = append(lines, stateLine{keySequence, number(s.Sequence)}, stateLine{key: keyPadding})
-	padding := stateFileSize - len(stateLines().Encode(nil, lines)) - crcLineLen
-	if padding < 0 && s.TruncatedTo != 0 { // only with offsets near the maximum; 0 is the safe value
-		s.TruncatedTo = 0
-		return AppendState(dst, s)
-	}
-	if padding < 0 && (s.ErasedAfter != 0 || s.ErasedFrom != 0 || s.TimedAbove != 0) { // 0 is the safe value here too
-		s.ErasedAfter, s.ErasedFrom, s.TimedAbove = 0, 0, 0
-		return AppendState(dst, s)
-	}
-	if padding < 0 && s.Clean != nil && s.Clean.LastCRC != 0 {
-		s.Clean = &CleanClose{EndOffset: s.Clean.EndOffset, Segment: s.Clean.Segment, Size: s.Clean.Size}
-		return AppendState(dst, s)
-	}
-	if padding < 0 && (s.SegmentFiles || s.Compaction != Compaction{}) {
-		s.Compaction = Compaction{}
-		s.SegmentFiles = false
-		return AppendState(dst, s)
-	}
-	if padding < 0 && (s.Erasures != 0 || s.Expired != 0 || s.ExpiredByCut != 0 || s.HighWatermark != 0) {
-		s.Erasures, s.Expired, s.ExpiredByCut, s.HighWatermark = 0, 0, 0, 0
-		return AppendState(dst, s)
-	}
-	if padding < 0 && (s.Epochs != 0 || s.Marks != EpochMarks{}) {
-		s.Epochs = 0
-		s.Marks = EpochMarks{}
-		return AppendState(dst, s)
-	}
-	if padding < 0 && (s.LostFrom != 0 || s.LostTo != 0) { // a restore writes too few other keys to get here
-		s.LostFrom, s.LostTo = 0, 0
-		return AppendState(dst, s)
-	}
+	padding := -(len(stateLines().Encode(nil, lines)) + crcLineLen) & (sectorSize - 1)
 	lines[len(lines)-1].value = strings.Repeat(".", padding)
 	start := len(dst)
 	dst = stateLines().Encode(dst, lines)

@@ -24,7 +24,7 @@ crc 43d7bb79
 `
 
 // As it is written now, but for the padding.
-const writtenState = `0
+const writtenState = `1
 7
 log-start-offset 0
 recovery-point 41022
@@ -33,7 +33,7 @@ clean-segment 0
 clean-size 1048576
 sequence 3
 padding %s
-crc 0b5fa2c9
+crc 4346d37d
 `
 
 const openState = `0
@@ -80,15 +80,26 @@ func TestStateFileIsAsDocumented(t *testing.T) {
 	}
 }
 
-// What is written in place has to have one size, whatever is in it.
-func TestEachStateFillsASector(t *testing.T) {
+func TestAStateKeepsEveryKeyInWholeSectors(t *testing.T) {
 	most := State{math.MaxInt64, math.MaxInt64, true, math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64,
 		math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64, true, math.MaxInt64, math.MaxInt64, math.MaxInt64, EpochsBySource,
 		EpochMarks{math.MaxInt32, math.MaxInt64, true, math.MaxInt64},
 		Compaction{PolicyCompactDelete, math.MaxInt64, math.MaxInt64}, true, math.MaxInt64, math.MaxInt64, math.MaxInt64,
 		&CleanClose{math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxUint32}, math.MaxInt64}
-	for _, s := range []State{{}, most, {LogStartOffset: 10, Clean: &CleanClose{}}} {
-		require.Len(t, AppendState(nil, s), 512)
+	files := StateFiles{FS: vfs.OS, Dir: t.TempDir()}
+	for i, s := range []State{{}, most, {LogStartOffset: 10, Clean: &CleanClose{}}, most} {
+		before, _ := os.Stat(files.paths()[0])
+		require.NoError(t, files.Write(s))
+		s.Sequence = int64(i + 1)
+		for _, path := range files.paths() {
+			got, err := ReadState(vfs.OS, path)
+			require.NoError(t, err)
+			require.Equal(t, s, got)
+		}
+		after, err := os.Stat(files.paths()[0])
+		require.NoError(t, err)
+		require.Equal(t, []int64{512, 1024}[i%2], after.Size())
+		require.True(t, i == 0 || os.SameFile(before, after), "it is written in place")
 	}
 }
 
@@ -122,7 +133,7 @@ func TestStateNamesWhatIsWrong(t *testing.T) {
 	}{
 		{"empty", nil, `want checksum in the last line, found ""`},
 		{"zeros", make([]byte, 20), `want last line "crc bb3e6a6d\n", found "` + `\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"`},
-		{"later version", sealed("1\n0\n"), `line 1: want version 0, found "1"`},
+		{"later version", sealed("2\n0\n"), `line 1: want version 1, found "2"`},
 		{"no recovery point", sealed("0\n1\nlog-start-offset 1\n"), `want a line for recovery-point, found ""`},
 		{"no log start", sealed("0\n1\nrecovery-point 1\n"), `want a line for log-start-offset, found ""`},
 		{"half a clean-close state", sealed("0\n4\nlog-start-offset 1\nrecovery-point 1\nclean-end-offset 1\nclean-size 1\n"),

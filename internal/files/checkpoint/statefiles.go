@@ -12,9 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// StateFiles stores two copies of a State in one directory. The state must not be lost: if the log
-// start offset is inside a segment, only the state hides the records below that offset, because
-// Kafka's log format has no field for it. And a single one-sector file is easily lost, to a worn
+// StateFiles stores two copies of a State in one directory, because a small file is easily lost, to a worn
 // flash cell or a careless command.
 //
 // The state changes when a log rolls, opens, closes or removes records. To limit each change to one
@@ -159,6 +157,7 @@ func (f *StateFiles) syncNames() error {
 // directory.
 func (f *StateFiles) overwrite(data []byte, sequence int64) (done bool, err error) {
 	var files [2]vfs.File
+	var sizes [2]int64
 	for i, path := range f.paths() {
 		file, cannot := f.FS.OpenFile(path, os.O_WRONLY, 0)
 		if cannot != nil {
@@ -166,20 +165,26 @@ func (f *StateFiles) overwrite(data []byte, sequence int64) (done bool, err erro
 		}
 		defer func() { err = errors.Join(err, file.Close()) }()
 		info, cannot := file.Stat()
-		if cannot != nil || info.Size() != int64(len(data)) || vfs.Links(file, info) > 1 {
+		if cannot != nil || info.Size() == 0 || info.Size()%sectorSize != 0 || vfs.Links(file, info) > 1 {
 			return false, nil
 		}
-		files[i] = file
+		files[i], sizes[i] = file, info.Size()
 	}
-	first, second := files[sequence%2], files[1-sequence%2]
-	if _, err := vfs.WriteFull(first, data, 0); err != nil {
+	write := func(i int64) error {
+		_, err := vfs.WriteFull(files[i], data, 0)
+		if err == nil && sizes[i] > int64(len(data)) {
+			err = files[i].Truncate(int64(len(data)))
+		}
+		return err
+	}
+	first := sequence % 2
+	if err := write(first); err != nil {
 		return true, err
 	}
-	if err := first.Sync(); err != nil {
+	if err := files[first].Sync(); err != nil {
 		return true, err
 	}
-	_, err = vfs.WriteFull(second, data, 0)
-	return true, err
+	return true, write(1 - first)
 }
 
 // Sync fsyncs the copy that the last Write left unsynced.

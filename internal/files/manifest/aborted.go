@@ -15,8 +15,8 @@ type AbortedSum struct {
 	CRC           uint32
 }
 
-// ListAbortedSum records a checksum. Earlier releases ignore this edit, like that of ListTimes.
-func ListAbortedSum(s AbortedSum) Edit { return edit(opSegment, s.Base, 0, 0, s.Entries, int64(s.CRC)) }
+// ListAbortedSum records a checksum.
+func ListAbortedSum(s AbortedSum) Edit { return edit(opAborted, s.Base, s.Entries, int64(s.CRC)) }
 
 // AbortedSumOf returns the checksum for a segment. Without one, it covers no entries.
 func (m *Manifest) AbortedSumOf(base int64) AbortedSum {
@@ -53,10 +53,8 @@ func (m *Manifest) baseAround(offset int64) int64 {
 // applyToSums is the part of apply for m.AbortedSums. It comes first.
 func (m *Manifest) applyToSums(e Edit) {
 	switch a := e.Args; e.Op {
-	case opSegment:
-		if e.listsTimes() && a[1] == 0 {
-			m.setSums(a[0], a[0]+1, AbortedSum{a[0], a[3], uint32(a[4])})
-		}
+	case opAborted:
+		m.setSums(a[0], a[0]+1, AbortedSum{a[0], a[1], uint32(a[2])})
 	case opStart:
 		m.setSums(0, m.baseAround(a[0]))
 	case opSwapped:

@@ -6,7 +6,7 @@
 // The file is in the directory of each log. An offset that is absent from the log, and that no line of the
 // file explains, is lost; docs/operate/absent-partition.md says what follows from that.
 //
-//	version 1
+//	version 2
 //	log 50308357340083990 1; start ffb21f9b
 //	segment 0 1200 1200 1048511 2864051702 917340266 1047637 1798761600113204518 ba88aa98
 //	segment 1200 2400 2400 1048490 40177315 3310958841 1047616 1798761660271530077 07a4241b
@@ -21,21 +21,23 @@
 //	log ID NUMBER REBUILT SHIPPED   Begins the manifest. The id is random. The numbers are those of
 //	                                Manifest. Two more may follow; see "The lineage".
 //	start OFFSET OFFLOADED          The local segments below the offset were deleted or offloaded.
-//	deleted OFFSET                  The log start offset that seglog.tiers has.
+//	deleted OFFSET                  The log start offset of a log that has remote segments.
 //	segment BASE END NEXT SIZE ...  A sealed segment, in place of those that have any of its offsets.
 //	                                The segment at NEXT must exist too. From END to NEXT there is a gap.
 //	                                A size of -1 fits any file. Four more numbers describe the content;
 //	                                see below.
-//	segment FIRST NEXT 0 OLD NEW    Since 0.10.0: the smallest and the largest timestamp of the records in
-//	                                a sealed segment, local or offloaded. Earlier releases ignore it.
-//	                                "unlist", and a change of those offsets that is no swap, end it.
-//	segment BASE 0 0 ENTRIES CRC    Since 0.10.0: the CRC-32C of the first entries of a .txnindex. It is
-//	                                written after a roll, a swap and a clean close. Earlier releases
-//	                                ignore it. An index that does not match is rebuilt. The CRC begins
-//	                                at 1, so an empty index has "0 1", and "0 0" is no checksum.
-//	segment OFFSET -1 0 ID          Since 0.10.0: a writer with a random id begins at the offset, because
-//	                                an open of the log has appended there or, since 0.11.0, a truncation
-//	                                ends there. The last 256 are kept. Earlier releases ignore it.
+//	times FIRST NEXT OLD NEW        The smallest and the largest timestamp of the records in a sealed
+//	                                segment, local or offloaded. "unlist", and a change of those offsets
+//	                                that is no swap, end it.
+//	aborted BASE ENTRIES CRC        The CRC-32C of the first entries of a .txnindex. It is written after
+//	                                a roll, a swap and a clean close. An index that does not match is
+//	                                rebuilt. The CRC begins at 1, so an empty index has "0 1", and "0 0"
+//	                                is no checksum.
+//	writer OFFSET ID                A writer with a random id begins at the offset, because an open of
+//	                                the log has appended there, or a truncation ends there. The last 256
+//	                                are kept.
+//	end N OFFSET BASE POSITION ...  Commits a truncation, or a roll after a gap; see "A new end".
+//	completed                       The other files have that end.
 //	unlist OFFSET                   Forgets the segments that reach beyond the offset.
 //	swap BASE END NEXT SIZE ...     A segment that is about to replace others, with the numbers of
 //	                                "segment". If no "swapped" follows, the next open compares the file
@@ -44,6 +46,21 @@
 //	shipped NUMBER                  The remote store has the changes up to this one.
 //	checked NUMBER                  The log has taken what it lacked from the store's point with this
 //	                                number.
+//
+// Version 1, which releases before 0.11.0 wrote, has no "end". It has the three edits before that as
+// "segment FIRST NEXT 0 OLD NEW", "segment BASE 0 0 ENTRIES CRC" and "segment OFFSET -1 0 ID". Both versions may
+// have these forms, because the first new line changes only the header.
+//
+// # A new end
+//
+// The edit "end" has the fields of [NewEnd], in their order. Its number N follows those of the changes in its line.
+// The line also has what the manifest says afterwards: "truncated", "unlist", "start", and a "segment" for a gap.
+//
+//	truncated 2 9 1; writer 9 81733; unlist 9; start; segment 5 9 11 -1; end 3 11 5 276 9 1 7150263318 26 0ce96cdc
+//	completed d9a9f86b
+//
+// The other files may lack that end while no "completed" follows, and the key "manifest" in seglog.state is below N.
+// Package removal says who completes it.
 //
 // # Changes
 //
@@ -56,7 +73,7 @@
 //	                                         offset.
 //	rewritten N FROM TO 0 SWAP               Compaction, packing, an erasure, a repair or a fetch has
 //	                                         changed these offsets. Since 0.11.0, SWAP is 1 for the first
-//	                                         three, whose gaps are no loss. Earlier releases ignore it.
+//	                                         three, whose gaps are no loss.
 //	lost N FROM TO                           The same, for a repair of a log that ships. It becomes
 //	                                         "rewritten" once the log has been opened with its store.
 //	adopted N FROM                           The log may have other records from there on: a Kafka
@@ -107,12 +124,11 @@
 //
 // # Writing
 //
-//   - A change is appended and synced before any other file changes. So is "start", unless seglog.state
-//     already has that offset on disk.
+//   - A change is appended and synced before any other file changes. So are "end" and a new log start.
 //   - The background flush after a roll appends "segment", without an fsync. If a crash loses the line, the
 //     next open reads where that segment ends.
-//   - A roll after a gap appends and syncs "segment" before it creates the segment at NEXT. If that segment is
-//     absent, and the recovery point is still below NEXT, an open drops the entry and reports no loss.
+//   - Before 0.11.0, a roll after a gap synced "segment" without "end". If the segment at NEXT is absent, and the
+//     recovery point is still below NEXT, an open drops the entry and reports no loss.
 //   - Only the first append after an open writes here, without an fsync. So only the store can show that the last segment has lost
 //     records since the last recovery point.
 //   - A compaction.Cleaner or Packer appends "swap" to the manifest of a closed log, so a program may swap

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,7 +18,9 @@ import (
 )
 
 const (
-	header = "version 1\n"
+	header = "version 2\n"
+	// header1 has the same length, so a file gets the new version in place.
+	header1 = "version 1\n"
 	// reserve is how many zero bytes follow the last line at least, so that a removal can be recorded on a
 	// full disk. The file grows in steps of `block`.
 	reserve, block = 1024, 4096
@@ -44,6 +45,7 @@ type File struct {
 	used    int    // the file has only zeros after this position; 0 if it must be created
 	owed    bool   // the next Flush must fsync
 	unsure  bool   // the disk may lack lines that Read has found in the page cache
+	exposed bool   // the last flush has put all lines into the file, even if it has then failed
 
 	unlistedAt int64 // the Manifest.Number at the last Unlist that Read has found, or -1
 }
@@ -78,7 +80,7 @@ func (f *File) Read(durable int64) error {
 	m, text, valid := new(Manifest), string(data), 0
 	var edits []Edit
 	f.edits, f.unlistedAt = 0, -1
-	if strings.HasPrefix(text, header) {
+	if strings.HasPrefix(text, header) || strings.HasPrefix(text, header1) {
 		valid = len(header)
 		for line := range strings.Lines(text[valid:]) {
 			if edits = parseLine(edits[:0], line, data[valid:valid+len(line)]); edits == nil {
@@ -134,9 +136,23 @@ func parseLine(edits []Edit, line string, data []byte) []Edit {
 				return nil
 			}
 		}
-		edits = append(edits, e)
+		edits = append(edits, e.upgraded())
 	}
 	return edits
+}
+
+// upgraded translates the three edits that version 1 wrote as a "segment" without a next one.
+func (e Edit) upgraded() Edit {
+	switch a := e.Args; {
+	case e.Op != opSegment || a[2] != 0:
+		return e
+	case a[1] == -1:
+		return edit(opWriter, a[0], a[3])
+	case a[1] == 0:
+		return edit(opAborted, a[0], a[3], a[4])
+	default:
+		return edit(opTimes, a[0], a[1], a[3], a[4])
+	}
 }
 
 // cutNumber parses the number before the first blank. An open parses eight for each segment, so it leaves only
@@ -181,28 +197,65 @@ func appendLine(dst []byte, edits ...Edit) []byte {
 // Note applies edits in memory. The next Flush writes them, so that a crash leaves all or none. If the
 // argument `durable` is true, that Flush also fsyncs the file.
 func (f *File) Note(durable bool, edits ...Edit) {
-	if len(edits) == 0 {
-		return
+	if len(edits) > 0 {
+		f.now.Store(f.add(durable, edits))
 	}
+}
+
+// add appends a line to f.data, and returns the manifest after it.
+func (f *File) add(durable bool, edits []Edit) *Manifest {
 	if edits[0].Op == opLog {
 		f.data, f.edits, f.written, f.used, f.owed, f.Durable = []byte(header), 0, 0, 0, false, 0
+	} else if bytes.HasPrefix(f.data, []byte(header1)) {
+		copy(f.data, header)
+		f.written = 0
 	}
-	f.now.Store(f.Manifest().With(edits...))
 	f.data, f.edits, f.owed = appendLine(f.data, edits...), f.edits+len(edits), f.owed || durable
+	return f.Manifest().With(edits...)
+}
+
+// Commit writes one line and fsyncs it. After an error the line is dropped, unless the file may have it. The error then
+// matches vfs.ErrUnknownOutcome.
+func (f *File) Commit(edits ...Edit) error {
+	size, count, owed := len(f.data), f.edits, f.owed
+	m := f.add(true, edits)
+	err := f.flush(m)
+	if err != nil && !f.exposed {
+		f.data, f.edits, f.owed = f.data[:size], count, owed || f.used == 0
+		return err
+	}
+	f.now.Store(m)
+	return vfs.UnknownOutcome(err)
+}
+
+// IsOutdated reports whether a writer may have changed the file since Read. It reads only a few bytes.
+func (f *File) IsOutdated() bool {
+	file, err := f.FS.OpenFile(f.Path, os.O_RDONLY, 0)
+	if err != nil {
+		return true
+	}
+	defer file.Close()
+	from := max(0, len(f.data)-sumBytes)
+	var end [sumBytes + 1]byte
+	n, _ := vfs.ReadFull(file, end[:], int64(from)) // a short read differs too
+	return !bytes.Equal(bytes.TrimRight(end[:n], "\x00"), f.data[from:])
 }
 
 // Unwritten reports whether Flush has anything to do.
 func (f *File) Unwritten() bool { return f.written < len(f.data) || f.owed }
 
 // Flush writes the noted edits. After an error they stay in memory, and the next call writes them.
-func (f *File) Flush() error {
+func (f *File) Flush() error { return f.flush(f.Manifest()) }
+
+// flush writes f.data, whose lines give m.
+func (f *File) flush(m *Manifest) error {
+	f.exposed = false
 	if !f.Unwritten() {
 		return nil
 	}
 	if f.unsure && f.owed {
 		f.written, f.unsure = 0, false
 	}
-	m := f.Manifest()
 	err := errReplace
 	if long := f.edits > (len(m.Segments)+len(m.Times)+len(m.AbortedSums)+max(len(m.Changes), len(m.Cuts)))*3/2+len(m.Writers)+slack; !long && (f.used > 0 || !f.owed) {
 		err = f.extend()
@@ -249,7 +302,9 @@ func (f *File) extend() (err error) {
 		_, _ = vfs.WriteFull(file, make([]byte, int64(size)-info.Size()), info.Size()) // the lines may still fit
 	}
 	lines := append(bytes.Clone(f.data[f.written:]), make([]byte, f.used-len(f.data))...)
-	if _, err := vfs.WriteFull(file, lines, int64(f.written)); err != nil || !f.owed {
+	n, err := vfs.WriteFull(file, lines, int64(f.written))
+	f.exposed = f.exposed || f.written+n >= len(f.data)
+	if err != nil || !f.owed {
 		return err
 	}
 	return file.Sync()
@@ -272,8 +327,8 @@ func (f *File) replace(m *Manifest) error {
 	err := vfs.WriteFileAtomic(f.FS, f.Path, append(data, make([]byte, padded(len(data))-len(data))...))
 	if err == nil {
 		f.data, f.edits = data, bytes.Count(data, []byte("\n"))-1
-	} else if failed := new(fs.PathError); errors.As(err, &failed) && failed.Path == filepath.Dir(f.Path) { // the name may lead to either file
-		f.used, f.owed = 0, true
+	} else if errors.Is(err, vfs.ErrUnknownOutcome) { // the name may lead to either file
+		f.used, f.owed, f.exposed = 0, true, true
 	}
 	return err
 }

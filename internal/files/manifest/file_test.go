@@ -27,7 +27,7 @@ const fileName = "seglog.manifest"
 
 // text returns a file with these lines and their checksums.
 func text(lines ...string) string {
-	all := []byte("version 1\n")
+	all := []byte("version 2\n")
 	for _, line := range lines {
 		all = fmt.Appendf(all, "%s %08x\n", line, crc32.Checksum([]byte(line), crc32.MakeTable(crc32.Castagnoli)))
 	}
@@ -97,7 +97,7 @@ swapped 1 9d6b0640
 }
 
 func TestThePackageCommentHasAValidExample(t *testing.T) {
-	example := doccomment.Example(t, "doc.go", "version 1\n")
+	example := doccomment.Example(t, "doc.go", "version 2\n")
 	compacted := Segment{0, 2391, 2400, 20114, Content{1502276930, 2209871455, 19240}, 1798761720904417362}
 	want := Manifest{ID: 50308357340083990, Number: 2, Segments: []Segment{compacted}, Changes: []Change{{Rewritten, 2, 0, 2400, false, false}}}
 	require.Equal(t, want, copyOf(read(t, diskWith(t, example)).Manifest()))
@@ -416,4 +416,37 @@ func TestEachNumberOfASegmentIsReadBack(t *testing.T) {
 		_, _, ok := cutNumber(text)
 		require.False(t, ok, text)
 	}
+}
+
+func TestAFileOfVersion1GetsTheNewVersionInPlace(t *testing.T) {
+	data := []byte(header1)
+	for _, e := range []Edit{
+		edit(opLog, 7, 1), edit(opSegment, 0, 10, 10, 99),
+		edit(opSegment, 0, 10, 0, 5, 6), edit(opSegment, 0, 0, 0, 2, 77), edit(opSegment, 4, -1, 0, 123),
+	} {
+		data = appendLine(data, e)
+	}
+	f := File{FS: vfs.OS, Path: filepath.Join(t.TempDir(), "seglog.manifest")}
+	require.NoError(t, os.WriteFile(f.Path, append(data, make([]byte, 2*reserve)...), 0o644))
+	before, err := os.Stat(f.Path)
+	require.NoError(t, err)
+	for range 2 {
+		require.NoError(t, f.Read(1))
+		m := f.Manifest()
+		require.Equal(t, []Segment{{End: 10, Next: 10, Size: 99}}, m.Segments)
+		require.Equal(t, []Times{{0, 10, 5, 6}}, m.Times)
+		require.Equal(t, []AbortedSum{{0, 2, 77}}, m.AbortedSums)
+		require.Equal(t, []Writer{{4, 123}}, m.Writers)
+		require.False(t, f.Unwritten() || f.IsOutdated())
+		reader := File{FS: vfs.OS, Path: f.Path}
+		require.NoError(t, reader.Read(1))
+		require.NoError(t, f.Commit(Shipped(1)))
+		require.True(t, reader.IsOutdated())
+	}
+	data, err = os.ReadFile(f.Path)
+	require.NoError(t, err)
+	require.Equal(t, header, string(data[:len(header)]))
+	after, err := os.Stat(f.Path)
+	require.NoError(t, err)
+	require.True(t, os.SameFile(before, after))
 }

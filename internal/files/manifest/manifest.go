@@ -70,7 +70,7 @@ type Manifest struct {
 	// Start and Offloaded are as in checkpoint.State.
 	Start     int64
 	Offloaded bool
-	// Deleted is the log start offset that seglog.tiers has, which may lie below Start.
+	// Deleted is the log start offset of a log that has remote segments. It may lie below Start.
 	Deleted int64
 
 	Segments    []Segment
@@ -83,6 +83,9 @@ type Manifest struct {
 	// Cuts has the truncations, numbered by their count. Those up to the count Inexact may have too low an offset.
 	Cuts    cuts.List
 	Inexact int64
+
+	// NewEnd is the last truncation, or roll after a gap, until it is recorded as completed.
+	NewEnd NewEnd
 }
 
 // Point identifies a state of a log, such as that of its copy in a store. End is the log end offset, and a
@@ -282,6 +285,12 @@ const (
 	opSwapped Op = "swapped" // 1 if the swap has happened
 	opShipped Op = "shipped" // number
 	opChecked Op = "checked" // number
+
+	opTimes     Op = "times"     // the fields of Times
+	opAborted   Op = "aborted"   // the fields of AbortedSum
+	opWriter    Op = "writer"    // the fields of Writer
+	opEnd       Op = "end"       // the fields of NewEnd
+	opCompleted Op = "completed" // no numbers
 )
 
 // Edit is one step from a manifest to the next.
@@ -290,7 +299,7 @@ type Edit struct {
 	Args Args
 }
 
-// Args are the numbers of an Edit. Version 0.5.0 reads only the first four.
+// Args are the numbers of an Edit.
 type Args [8]int64
 
 func edit(op Op, args ...int64) Edit {
@@ -350,9 +359,7 @@ func (m *Manifest) Resume(end int64, crashed bool) Edit {
 
 // With returns the manifest after the edits. A roll and retention copy nothing.
 func (m Manifest) With(edits ...Edit) *Manifest {
-	if slices.ContainsFunc(edits, func(e Edit) bool {
-		return e.Op != opStart && e.Op != opDeleted && !e.listsTimes() && (e.Op != opSegment || e.Args[0] < m.End())
-	}) {
+	if slices.ContainsFunc(edits, m.changesLists) {
 		m.Segments, m.Swap, m.Changes = slices.Clone(m.Segments), slices.Clone(m.Swap), slices.Clone(m.Changes)
 	}
 	if slices.ContainsFunc(edits, func(e Edit) bool { return e.Op == Truncated }) {
@@ -362,6 +369,17 @@ func (m Manifest) With(edits ...Edit) *Manifest {
 		m.apply(e)
 	}
 	return &m
+}
+
+// changesLists reports whether an edit may overwrite elements of Segments, Swap or Changes.
+func (m *Manifest) changesLists(e Edit) bool {
+	switch e.Op {
+	case opStart, opDeleted, opTimes, opAborted, opWriter, opEnd, opCompleted:
+		return false
+	case opSegment:
+		return e.Args[0] < m.End()
+	}
+	return true
 }
 
 // apply changes m in place. It returns false for an unknown edit.
@@ -378,6 +396,11 @@ func (m *Manifest) apply(e Edit) bool {
 		m.Start, m.Offloaded, m.Segments = a[0], a[1] != 0, m.Segments[first:]
 	case opDeleted:
 		m.Deleted = a[0]
+	case opTimes, opAborted, opWriter:
+	case opEnd:
+		m.NewEnd, m.Number = a.newEnd(), max(m.Number, a[0])
+	case opCompleted:
+		m.NewEnd = NewEnd{}
 	case opSegment:
 		m.list(a.segment())
 	case opUnlist:
@@ -483,6 +506,9 @@ func (m *Manifest) edits() []Edit {
 	}
 	for _, s := range m.Swap {
 		all = append(all, Swap(s))
+	}
+	if m.NewEnd.Number != 0 {
+		all = append(all, m.NewEnd.Edit())
 	}
 	return all
 }

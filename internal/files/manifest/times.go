@@ -20,11 +20,8 @@ func (t *Times) Include(oldest, newest int64) {
 	t.Oldest, t.Newest = min(t.Oldest, oldest), max(t.Newest, newest)
 }
 
-// ListTimes records times, in place of those that have any of their offsets. Earlier releases ignore this edit, because
-// it lists a segment without offsets.
-func ListTimes(t Times) Edit { return edit(opSegment, t.First, t.Next, 0, t.Oldest, t.Newest) }
-
-func (e Edit) listsTimes() bool { return e.Op == opSegment && e.Args[2] == 0 }
+// ListTimes records times, in place of those that have any of their offsets.
+func ListTimes(t Times) Edit { return edit(opTimes, t.First, t.Next, t.Oldest, t.Newest) }
 
 // TimesWithin returns the entries of m.Times that have offsets in r.
 func (m *Manifest) TimesWithin(r Range) []Times {
@@ -77,9 +74,9 @@ func (m *Manifest) joinTimes(s Segment) {
 // applyToTimes is the part of apply for m.Times. It comes first.
 func (m *Manifest) applyToTimes(e Edit) {
 	switch a := e.Args; e.Op {
-	case opSegment:
-		if e.listsTimes() && a[0] < a[1] {
-			m.setTimes(Range{First: a[0], Next: a[1]}, Times{a[0], a[1], a[3], a[4]})
+	case opTimes:
+		if a[0] < a[1] {
+			m.setTimes(Range{First: a[0], Next: a[1]}, Times{a[0], a[1], a[2], a[3]})
 		}
 	case opStart:
 		if offloaded := a[1] != 0; !offloaded {

@@ -16,15 +16,12 @@ type Writer struct{ Offset, ID int64 }
 // maxWriters limits the list. The writers of older offsets are unknown.
 const maxWriters = 256
 
-// beginsWriter takes the place of the end offset in the edit of BeginWriter.
-const beginsWriter = -1
-
-// BeginWriter records a new writer. Earlier releases ignore this edit, like that of ListTimes.
+// BeginWriter records a new writer.
 func BeginWriter(offset int64) Edit {
 	return listWriter(Writer{offset, 1 + rand.Int64N(math.MaxInt32)})
 }
 
-func listWriter(w Writer) Edit { return edit(opSegment, w.Offset, beginsWriter, 0, w.ID) }
+func listWriter(w Writer) Edit { return edit(opWriter, w.Offset, w.ID) }
 
 // WriterOf returns the writer of an offset, or the zero Writer if that is unknown.
 func (m *Manifest) WriterOf(offset int64) Writer {
@@ -40,11 +37,11 @@ func (m *Manifest) writersUpTo(offset int64) int {
 
 // applyToWriters is the part of apply for m.Writers.
 func (m *Manifest) applyToWriters(e Edit) {
-	if a := e.Args; e.listsTimes() && a[1] == beginsWriter {
+	if a := e.Args; e.Op == opWriter {
 		earlier := m.Writers
 		if n := m.writersUpTo(a[0] - 1); n < len(earlier) { // earlier manifests share the others
 			earlier = slices.Clip(earlier[:n])
 		}
-		m.Writers = append(earlier[max(0, len(earlier)+1-maxWriters):], Writer{a[0], a[3]})
+		m.Writers = append(earlier[max(0, len(earlier)+1-maxWriters):], Writer{a[0], a[1]})
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/tier"
@@ -287,7 +288,7 @@ func (f *Follower) Complete(r *Restore) error {
 	}
 	slices.Sort(logs)
 	p := &Point{State: f.State, Head: f.State}
-	if err := errors.Join(r.writeCheckpoints(f.State, logs), r.writeEpochFloor(p), r.lowerTruncations(f.State, logs), r.Tie(p, false)); err != nil {
+	if err := errors.Join(r.writeCheckpoints(f.State, logs), r.writeEpochFloor(p), r.fitTruncations(f.State, logs), r.Tie(p, false)); err != nil {
 		return err
 	}
 	return r.End()
@@ -326,8 +327,8 @@ func (f *Follower) Tie(r *Restore) error {
 }
 
 // Detach ends the following of r.Target without a store. The directory becomes like one that was restored to an
-// earlier time. `epoch` is the highest leader epoch in its logs, and `ends` has their ends. It calls r.End.
-func (r *Restore) Detach(epoch int32, ends map[string]int64) error {
+// earlier time. `epoch` is the highest leader epoch in its logs, and `logs` describes them. It calls r.End.
+func (r *Restore) Detach(epoch int32, logs map[string]rewound.Copy) error {
 	t, err := readTies(r.FS, r.Target)
 	if err != nil {
 		return err
@@ -337,7 +338,7 @@ func (r *Restore) Detach(epoch int32, ends map[string]int64) error {
 		return err
 	}
 	lost := &Point{State: &State{LeaderEpoch: max(epoch, floor), Time: time.Now()}}
-	if err := errors.Join(r.writeEpochFloor(lost), r.writeRewoundFile(), ledgerOf(r.FS, r.Target).LowerTruncations(ends)); err != nil {
+	if err := errors.Join(r.writeEpochFloor(lost), r.writeRewoundFile(), ledgerOf(r.FS, r.Target).FitTruncations(logs)); err != nil {
 		return err
 	}
 	for history := range t.Histories {

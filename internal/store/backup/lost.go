@@ -99,13 +99,14 @@ func (r *Restore) writeRewoundFile() error {
 	return err
 }
 
-// lowerTruncations makes the groups go back to the end of each restored log that ends below a pending truncation.
-func (r *Restore) lowerTruncations(s *State, logs []string) error {
-	ends := map[string]int64{}
+// fitTruncations is rewound.Ledger.FitTruncations for the restored logs.
+func (r *Restore) fitTruncations(s *State, logs []string) error {
+	copies := map[string]rewound.Copy{}
 	for _, dir := range logs {
-		ends[dir] = s.Folders[dir].Log.End
+		l := s.Folders[dir].Log
+		copies[dir] = rewound.Copy{End: l.End, Truncations: l.Truncations}
 	}
-	return ledgerOf(r.FS, r.Target).LowerTruncations(ends)
+	return ledgerOf(r.FS, r.Target).FitTruncations(copies)
 }
 
 // NoteSync records Config.Sync in the directory. If Config.Sync is true, NoteSync creates the file

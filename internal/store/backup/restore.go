@@ -214,7 +214,7 @@ func (r *Restore) run(ctx context.Context, p *Point) error {
 		}
 	}
 	if p.Claim.Directory {
-		if err := errors.Join(r.writeEpochFloor(p), r.lowerTruncations(p.State, logs)); err != nil {
+		if err := errors.Join(r.writeEpochFloor(p), r.fitTruncations(p.State, logs)); err != nil {
 			return err
 		}
 	}

@@ -227,11 +227,11 @@ func (s *DirSource) addRewindsOfLogs(top *backup.FolderCapture, parts []Partitio
 	if s.Mode != backup.OnceClosed {
 		return nil
 	}
-	ends := make(map[string]int64, len(parts))
+	logs := make(map[string]rewound.Closed, len(parts))
 	for i, p := range parts {
-		ends[p.Folder()] = captures[i].state.End
+		logs[p.Folder()] = rewound.Closed{FS: captures[i].files.log.Files().FS, End: captures[i].state.End}
 	}
-	data, err := rewound.Ledger{FS: s.FS, Dir: s.Path}.Completed(ends)
+	data, err := rewound.Ledger{FS: s.FS, Dir: s.Path}.Completed(logs)
 	if data != nil {
 		top.Files = slices.DeleteFunc(top.Files, func(f backup.Source) bool { return f.Name == layout.RewoundName })
 		top.Files = append(top.Files, backup.Source{Name: layout.RewoundName, Size: int64(len(data)), Data: data})

@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
@@ -71,7 +72,7 @@ func Promote(ctx context.Context, c PromoteConfig) (p Promotion, err error) {
 	}
 	p = Promotion{Point: at.Time, Whole: at.Stage == backup.Copied, Repeated: repeated}
 	var epoch int32
-	ends := map[string]int64{}
+	logs := map[string]rewound.Copy{}
 	for _, e := range entries {
 		if !isPartition(r, e) {
 			continue
@@ -92,7 +93,7 @@ func Promote(ctx context.Context, c PromoteConfig) (p Promotion, err error) {
 			return p, errors.Join(err, waiting.Err(ctx))
 		}
 		if end, err := c.OpenLog(path); err == nil { // it also finds what has made the reindex fail
-			ends[e.Name()] = end
+			logs[e.Name()] = describeCopy(r.FS, path, end, p.Whole)
 		} else if !errors.Is(err, fault.ErrNeedsStore) {
 			p.Damaged = append(p.Damaged, fmt.Errorf("partition %s: %w", e.Name(), err))
 		}
@@ -107,7 +108,15 @@ func Promote(ctx context.Context, c PromoteConfig) (p Promotion, err error) {
 	if c.DryRun {
 		return p, nil
 	}
-	return p, r.Detach(epoch, ends)
+	return p, r.Detach(epoch, logs)
+}
+
+// describeCopy describes the log at a path. Between two points, its segments may be newer than its state.
+func describeCopy(fsys vfs.FS, path string, end int64, whole bool) rewound.Copy {
+	if state, err := (&checkpoint.StateFiles{FS: fsys, Dir: path}).Read(); err == nil && whole {
+		return rewound.Copy{End: end, Truncations: state.Truncations}
+	}
+	return rewound.Copy{End: end, Truncations: rewound.Never}
 }
 
 // resetLog gives a log the files that a restore would have before it opens the log, and makes them durable.

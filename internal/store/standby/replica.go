@@ -32,7 +32,7 @@ const (
 
 // replica is the directory as a copy of the followed state. The directory has seglog.restoring, so nothing opens it
 // for writing, and a new replica compares every byte with its checksum. Therefore appended bytes are synced only
-// when their folder is settled. Between two updates, each log is as a killed writer would leave it.
+// when their folder is settled, or for a truncation (see rewinds.go). Between two updates, each log is as a killed writer would leave it.
 type replica struct {
 	*Config
 	fs       vfs.FS
@@ -133,11 +133,7 @@ func (r *replica) update(ctx context.Context) error {
 	if err := r.download(ctx, changes); err != nil {
 		return r.abandon(changes, before, err)
 	}
-	dirs := make([]string, len(changes))
-	for i, c := range changes {
-		dirs[i] = c.dir
-	}
-	if err := r.forEach(dirs, func(i int) error { return changes[i].finish() }); err != nil {
+	if err := r.finishInOrder(changes); err != nil {
 		return err
 	}
 	clear(r.follower.Changed)

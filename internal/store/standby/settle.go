@@ -63,12 +63,9 @@ func (r *replica) settleFolder(ctx context.Context, dir string) error {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		}
-		// Other people's files may be read-only. Those that the standby has written are synced.
-		if f.modified.IsZero() && (dir != "." || backup.IsOwn(name, layout.InDir)) {
-			if err := r.edit(dir, name, vfs.File.Sync); err != nil {
-				return err
-			}
-		}
+	}
+	if err := r.syncFiles(dir); err != nil {
+		return err
 	}
 	if dir == "." {
 		if err := backup.CheckVitalFiles(r.fs, r.Restore.Target); err != nil {
@@ -95,6 +92,19 @@ func (r *replica) settleFolder(ctx context.Context, dir string) error {
 	}
 	d.settled, d.backlog = true, 0
 	return r.fs.SyncDir(r.path(dir))
+}
+
+// syncFiles fsyncs the files of a folder that have changed since it was settled.
+func (r *replica) syncFiles(dir string) error {
+	for name, f := range r.folders[dir].files {
+		// Other people's files may be read-only. Those that the standby has written are synced.
+		if f.modified.IsZero() && (dir != "." || backup.IsOwn(name, layout.InDir)) {
+			if err := r.edit(dir, name, vfs.File.Sync); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // toRecover lowers the recovery point of a log that has only rolled since it was settled. Recovery then continues at

@@ -12,6 +12,7 @@
 //	silence.go  measuring the writer's silence
 //	replica.go  applying points to the directory
 //	change.go   applying a point to one folder
+//	rewinds.go  the order of the folders in a point with a truncation
 //	settle.go   indexing the copy, and checking it
 //	aside.go    keeping the unshipped records of a replaced writer
 //	promote.go  making a log directory of a copy whose store is lost

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/removal"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/manifest"
@@ -38,7 +39,11 @@ type Flat struct {
 // no such view. p is the log if it is in a store, and otherwise nil. If a writer may be running, the
 // segments in fsys must be pinned. The caller closes the result.
 func Flatten(ctx context.Context, fsys vfs.FS, dir string, p *Partition, store remote.Store, timeout time.Duration) (*Flat, error) {
-	list, err := tier.ReadList(fsys, dir)
+	recorded := manifest.File{FS: fsys, Path: filepath.Join(dir, layout.ManifestName)}
+	if err := recorded.Read(0); err != nil {
+		return nil, err
+	}
+	list, err := removal.ReadTiers(fsys, dir, recorded.Manifest())
 	if err != nil || list == nil && p == nil {
 		return nil, err
 	}
@@ -67,16 +72,13 @@ func Flatten(ctx context.Context, fsys vfs.FS, dir string, p *Partition, store r
 		}
 		edits = append(edits, manifest.List(manifest.Segment{Base: gap.First, End: gap.First, Next: gap.Next}))
 	}
-	recorded := manifest.File{FS: fsys, Path: filepath.Join(dir, layout.ManifestName)}
-	if err := recorded.Read(0); err != nil {
-		return nil, err
-	}
 	if m := recorded.Manifest(); m.ID != 0 && list != nil { // it has the local start too
 		f.files[layout.ManifestName] = nodeOf(m.With(manifest.Start(min(m.Start, list.Start), false)).With(edits...).Encode())
 	}
 	for _, name := range []string{layout.SeglogStateName, layout.SeglogStateCopyName} {
 		// The state has the local start. A damaged copy stays visible.
 		if state, err := checkpoint.ReadState(fsys, filepath.Join(dir, name)); err == nil && list != nil {
+			removal.FollowStart(&state, recorded.Manifest())
 			state.LogStartOffset, state.Offloaded = min(state.LogStartOffset, list.Start), false
 			f.files[name] = nodeOf(checkpoint.AppendState(nil, state))
 		}

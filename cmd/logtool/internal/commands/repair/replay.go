@@ -119,7 +119,7 @@ func (o *replayOptions) run(dir string) error {
 	return o.app.Out.Linef("removed the journal")
 }
 
-// completeTruncations replays the journal.Tail of each partition that has one.
+// completeTruncations completes the truncations, and the rolls after a gap, that a crash has interrupted.
 func (o *replayOptions) completeTruncations(dir string) error {
 	entries, err := o.app.FS.ReadDir(dir)
 	if err != nil {
@@ -127,7 +127,7 @@ func (o *replayOptions) completeTruncations(dir string) error {
 	}
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
-		if _, err := o.app.FS.Stat(filepath.Join(path, layout.TailName)); err != nil {
+		if _, err := o.app.FS.Stat(filepath.Join(path, layout.TailName)); err != nil && !logfiles.HasIncompleteEnd(o.app.FS, path) {
 			continue
 		}
 		o.hadTruncation = true
@@ -136,7 +136,7 @@ func (o *replayOptions) completeTruncations(dir string) error {
 			continue
 		}
 		log := logfiles.New(o.app.FS, path, false)
-		err := log.Lock() // replays the record
+		err := log.Lock() // completes it
 		if err := errors.Join(err, log.Unlock()); err != nil {
 			return err
 		}
