@@ -69,7 +69,7 @@ func (l shippedLog) Shipped(state backup.Log, v *view, overtaken bool) {
 	if m := l.files.Manifest(); len(m.Changes) > 0 && m.Shipped < state.Change {
 		l.files.Note(manifest.Shipped(state.Change))
 	}
-	l.tiers.recorded.Store(v.Remote)
+	l.tiers.NoteRecorded(v.Remote)
 	l.noteShipped(state.End, v.Generation)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/shipment"
 	"github.com/seglog/seglog/internal/store/tier"
+	"github.com/seglog/seglog/internal/store/tiering"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -114,16 +115,16 @@ func (d *Dir) findOffloaded() error {
 func (d *Dir) keepTiers(ctx context.Context) {
 	var logs []*Log
 	for _, p := range d.all() {
-		if l := p.log.Load(); l != nil && l.hasTiering() {
+		if l := p.log.Load(); l != nil && l.tiers.HasWork() {
 			logs = append(logs, l)
 		}
 	}
-	waiting.ForEach(parallelTiering, len(logs), func(i int) { logs[i].keepTiers(ctx, filepath.Base(logs[i].files.Path)) })
+	waiting.ForEach(tiering.Parallel, len(logs), func(i int) { logs[i].tiers.Run(ctx, filepath.Base(logs[i].files.Path)) })
 }
 
 func (d *Dir) prepareOffload() (overdue bool) {
 	for _, l := range d.logs {
-		if l.prepareOffload() {
+		if l.tiers.PrepareOffload() {
 			overdue = true
 		}
 	}
@@ -199,8 +200,8 @@ func (d *Dir) RemoteStats() RemoteStats {
 		if l == nil {
 			continue
 		}
-		if err := l.tiers.failed.Load(); err != nil && stats.TierErr == nil {
-			stats.TierErr = fmt.Errorf("partition %s: %w", p.topicPartition, *err)
+		if err := l.tiers.Failure(); err != nil && stats.TierErr == nil {
+			stats.TierErr = fmt.Errorf("partition %s: %w", p.topicPartition, err)
 		}
 		if err := l.recentRemoteDamage(); err != nil && stats.Damage == nil {
 			stats.Damage = fmt.Errorf("partition %s: %w", p.topicPartition, err)

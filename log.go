@@ -308,6 +308,7 @@ func newLog(dir string, opts Options) *Log {
 	l.view.Store(new(view))
 	l.holds = new(retention.Holds)
 	l.append.later.Log = lingering{l}
+	l.tiers.Log = tieredLog{shippedLog{l}}
 	l.unstable.Store(noTransaction)
 	l.producers.late = -1
 	l.maintain.checking = make(chan struct{}, 1)

@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/store/tier"
+	"github.com/seglog/seglog/internal/store/tiering"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -210,20 +211,16 @@ type fileSet struct {
 
 // tiers is a log's state for remote segments. The list itself is part of the view.
 type tiers struct {
+	tiering.Tierer
+
 	store string      // the URL of the store
 	cache *tier.Cache // nil without a store
 
-	opening  *tier.List                // the stored list, until the open has added it to the view
-	recorded atomic.Pointer[tier.List] // the list in the store's newest point
+	opening *tier.List // the stored list, until the open has added it to the view
 
 	// replaces says that the store may still have a deleted partition of this name. compared says that the
 	// open has compared the log with its copy in the claimed store.
 	replaces, compared bool
-
-	failed atomic.Pointer[error] // why the last round of tiering has failed
-	asked  atomic.Bool           // the next round must not skip anything
-	// outdated is the latest backup.ErrChanged. That is no failure, but its round must be repeated.
-	outdated atomic.Pointer[error]
 
 	opened   time.Time   // see awaitsHolds
 	retained atomic.Bool // retention or Offload has run since the open
@@ -232,13 +229,7 @@ type tiers struct {
 
 	damage atomic.Pointer[remoteDamage] // the latest that a read has met
 
-	// Only keepTiers uses the remaining fields. They say what its earlier rounds have seen.
-	interval   time.Duration
-	checked    time.Time
-	settings   *Options
-	planned    *tier.List
-	plannedFor *segment.Segment
-	heldBy     []string // see holdsOffloaded
+	heldBy []string // see tieredLog.HoldsOffloaded
 }
 
 // remoteDamage is damage in an object of an offloaded segment.

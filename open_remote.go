@@ -44,7 +44,7 @@ func newLink(o RemoteOptions, fsys vfs.FS, dir string, readOnly bool, logger *sl
 func (k *link) attach(l *Log) {
 	if k.opts.Store != nil {
 		l.shipping.to, l.shipping.sync, l.shipping.timeout = k.Shipper, k.opts.Sync, k.opts.Timeout
-		l.tiers.store, l.tiers.cache, l.tiers.interval = k.opts.Store.String(), k.cache, k.opts.Interval
+		l.tiers.store, l.tiers.cache, l.tiers.Interval = k.opts.Store.String(), k.cache, k.opts.Interval
 		l.tiers.opened = time.Now()
 	}
 }
@@ -138,7 +138,7 @@ func (l *Log) claimStore(list *tier.List, offloads bool) error {
 	}
 	s := &standaloneShipping{Log: l, link: newLink(l.opts.Remote, l.opts.FS, l.files.Path, false, l.logger())}
 	s.captures = shipment.NewLogSource(shippedLog{l}, func(r *backup.RefusedError) { _ = l.fail(l.noteRefusal(r)) })
-	c := backup.Config{FS: l.opts.FS, Source: l.files.Path, Tier: func(ctx context.Context) { l.keepTiers(ctx, ".") }}
+	c := backup.Config{FS: l.opts.FS, Source: l.files.Path, Tier: func(ctx context.Context) { l.tiers.Run(ctx, ".") }}
 	if offloads {
 		c.Needs = list.Origin
 	}
@@ -152,7 +152,7 @@ func (l *Log) claimStore(list *tier.List, offloads bool) error {
 func (s *standaloneShipping) closeStandalone() error {
 	s.BeginClose()
 	s.Stop(ErrClosed)
-	s.CatchUp(s.prepareOffload)
+	s.CatchUp(s.tiers.PrepareOffload)
 	err := s.closeOnce(func() error { return nil })
 	s.captures.SetClosed()
 	err = errors.Join(err, s.finishShipping(s.hasUnshipped))
@@ -219,8 +219,8 @@ type BackupGap = backup.Gap
 // and the other fields describe the Dir.
 func (l *Log) RemoteStats() RemoteStats {
 	stats := remoteStats(l.tiers.store, l.shipping.to, l.tiers.cache, l.hasUnshipped())
-	if err := l.tiers.failed.Load(); err != nil {
-		stats.TierErr = *err
+	if err := l.tiers.Failure(); err != nil {
+		stats.TierErr = err
 	}
 	stats.Damage = l.recentRemoteDamage()
 	return stats

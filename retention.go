@@ -207,7 +207,7 @@ func (l *Log) moveStart(offset int64) error {
 	if err := l.writeRemote(l.view.Load().Remote); errors.Is(err, vfs.ErrUnknownOutcome) {
 		return l.fail(err)
 	} else if err != nil {
-		l.tiers.failed.Store(&err) // health reports it, and tiering tries again
+		l.tiers.NoteFailure(err) // health reports it, and tiering tries again
 	}
 	return nil
 }

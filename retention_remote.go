@@ -9,6 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/store/tier"
+	"github.com/seglog/seglog/internal/store/tiering"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -89,43 +90,7 @@ func (l *Log) dropRemoteBelow(start int64) error {
 
 // bothTiers describes the offloaded segments and then the local segments to the retention planner.
 func (l *Log) bothTiers(v retentionView) retention.Log {
-	local := l.retentionFacts(v)
-	if !v.Offloads() {
-		return local
-	}
-	remoteOf := func(s retention.Segment) *tier.Segment {
-		for r := range v.Remote.Between(s.Base, v.LocalStart()) {
-			return r
-		}
-		return nil
-	}
-	all := local
-	all.Start = v.Start
-	all.Segments = func(yield func(retention.Segment, error) bool) {
-		for r := range v.Offloaded(v.Start) {
-			if !yield(retention.Segment{Base: r.BaseOffset, Next: r.Next, Size: r.Size}, nil) {
-				return
-			}
-		}
-		for s, err := range local.Segments {
-			if (s.Active || s.Next > v.LocalStart()) && !yield(s, err) {
-				return
-			}
-		}
-	}
-	all.Newest = func(s retention.Segment) (TimestampOffset, error) {
-		if r := remoteOf(s); r != nil {
-			return TimestampOffset{Timestamp: r.MaxTimestamp, Offset: r.LastOffset}, nil
-		}
-		return local.Newest(s)
-	}
-	all.ModTime = func(s retention.Segment) (int64, error) {
-		if r := remoteOf(s); r != nil {
-			return r.Modified, nil
-		}
-		return local.ModTime(s)
-	}
-	return all
+	return tiering.BothTiers(v.view, l.retentionFacts(v))
 }
 
 // detachFromBoth is like detach, for segments that the planner has chosen from bothTiers.
@@ -196,31 +161,6 @@ func (l *Log) rollForLocalRetention(ctx context.Context) error {
 		_, err = l.Roll()
 	}
 	return err
-}
-
-// planOffload returns the remote copies of the segments that local retention may remove, and the local
-// start after their removal. A copy counts only if the store's history has recorded it.
-func (l *Log) planOffload(ctx context.Context) (copies []*tier.Segment, local int64, err error) {
-	if _, err := l.removeOffloaded(); err != nil { // a crash or a failure has left local copies
-		return nil, 0, err
-	}
-	v := l.view.Load()
-	past, err := l.pastLocalRetention(ctx)
-	recorded, local := l.tiers.recorded.Load(), v.LocalStart()
-	from := local
-	for _, s := range past {
-		more := slices.Collect(v.Remote.Between(from, s.Next))
-		switch {
-		case s.Next <= from:
-		case s.Active, s.Size > 0 && !v.Remote.Covers(from, s.Next), slices.ContainsFunc(more, func(r *tier.Segment) bool { return !recorded.Has(r) }):
-			return copies, local, err
-		case s.Size == 0 && len(more) == 0: // it goes with the next segment, or only the state would explain the gap between the tiers
-			from = s.Next
-		default:
-			copies, from, local = append(copies, more...), s.Next, s.Next
-		}
-	}
-	return copies, local, err
 }
 
 // offloadBelow makes readers use the remote copies below the offset `local`, and removes the local files.
