@@ -1,20 +1,14 @@
 package seglog
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"path/filepath"
 
 	"github.com/seglog/seglog/internal/engine/durability"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/recovery"
-	"github.com/seglog/seglog/internal/engine/removal"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
-	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/files/resume"
-	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
@@ -167,93 +161,4 @@ func (l *Log) knownGaps(end int64) int64 {
 		return min(missing[0].First, end)
 	}
 	return end
-}
-
-// readRemote reads the list of remote segments, and refuses a log that needs a store and has none. It
-// must run after the segments were listed: a writer in another process adds a segment to the list before
-// it removes the segment's files.
-func (l *Log) readRemote(found logfiles.Segments) (*tier.List, error) {
-	list, err := removal.ReadTiers(l.opts.FS, l.files.Path, l.files.Manifest())
-	if l.tiers.cache == nil && l.opts.Remote.Store == nil && l.lacksLocally(list, found) {
-		return nil, &NeedsStoreError{Path: l.files.Path, Store: list.Store}
-	}
-	l.tiers.opening = list
-	return list, err
-}
-
-// lacksLocally reports whether the list has records below the local segments that were found.
-func (l *Log) lacksLocally(list *tier.List, found logfiles.Segments) bool {
-	return list != nil && (len(found.Bases) == 0 || list.Start < max(found.Bases[0], l.files.State.LogStartOffset))
-}
-
-// startOf returns the log start of a log that has the list, and whose local segments start at `local`.
-func startOf(list *tier.List, local int64) int64 {
-	if list == nil {
-		return local
-	}
-	return min(list.Start, local)
-}
-
-// adoptRemote adds the remote segments to a log whose local segments are open.
-func (l *Log) adoptRemote(stored *tier.List) error {
-	l.tiers.opening = nil
-	if st := l.files.State; stored == nil && st.Offloaded && st.LogStartOffset > 0 && !(l.opts.ReadOnly && l.files.LockedElsewhere()) {
-		l.files.NoteMissing(OffsetRange{Next: st.LogStartOffset})
-	}
-	if m := l.files.Manifest(); stored == nil && m.Deleted == 0 && !m.Offloaded && !l.files.State.Offloaded {
-		return nil // it has never had a list
-	}
-	// Only sealed segments can have a remote copy. The list may have more if a repair has shortened the log,
-	// or if the writer has rolled since this reader listed the segments.
-	v := l.view.Load()
-	list := stored.Below(max(v.Set.Active.Base(), v.Start))
-	if l.files.Foreign() && !l.opts.ReadOnly { // a broker may have rewritten the local segments
-		list = list.Below(v.Start)
-	}
-	if hole := tier.Hole(list, l.files.State.LogStartOffset, l.files.State.KnownGaps); hole.First < hole.Next {
-		l.files.NoteMissing(hole)
-	}
-	l.publish(func(v *view) {
-		v.Remote = list
-		if list != nil && list.Start < v.Start {
-			v.Local = v.Start
-		}
-		if list != nil {
-			v.Start = list.Start
-		}
-	})
-	if l.opts.ReadOnly {
-		return nil
-	}
-	l.warnOfSnapshot(l.restoreFirstSnapshot())
-	v = l.view.Load()
-	err := l.files.Removal().SettleTiers(list, v.Start, v.LocalStart())
-	if err == nil {
-		err = l.files.SaveState()
-	}
-	if vfs.IsNoSpace(err) { // a log must open on a full disk
-		return nil
-	}
-	return err
-}
-
-// restoreFirstSnapshot replaces a lost or damaged producer snapshot at the first local segment. Reindex,
-// and with it a restore, has no other source for the transactions that began in offloaded segments.
-func (l *Log) restoreFirstSnapshot() error {
-	v := l.view.Load()
-	if !v.Offloads() || !l.producers.any {
-		return nil
-	}
-	base := v.Set.First().Base()
-	_, err := producerstate.ReadFile(l.opts.FS, filepath.Join(l.files.Path, layout.SnapshotName(base)))
-	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, producerstate.ErrCorrupt) {
-		return err
-	}
-	if err := l.producers.DeleteSnapshots(base); err != nil {
-		return err
-	}
-	if err := l.secureProducers(base); err != nil {
-		return err
-	}
-	return l.writeSnapshots(base)
 }
