@@ -293,7 +293,7 @@ func (l *Log) writeLocked(w *write) error {
 		w.Aborted = replay.AbortedIn(l.producers.Manager, w.producers)
 	}
 	if len(w.Aborted) > 0 {
-		if err := l.listActiveLocked(); err != nil {
+		if err := l.txnIndexes.ListActive(); err != nil {
 			return err
 		}
 	}

@@ -326,7 +326,7 @@ func (l rewritten) Aborted(set *segmentset.Set, from *segment.Segment, upper int
 		if !errors.As(err, &lost) {
 			return all, err
 		}
-		if err := l.settleAborted(lost.Segment); err != nil {
+		if err := l.txnIndexes.Settle(lost.Segment); err != nil {
 			return nil, err
 		}
 		if !l.set().Has(lost.Segment) {

@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/handles"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/reading"
+	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/rewound"
@@ -82,6 +83,7 @@ type Log struct {
 	inherited atomic.Int64     // iterate.go; the log end at the open, or 0 if no transaction can hang
 
 	reader       reading.Reader
+	txnIndexes   replay.Indexes      // reaches the log through producers.go
 	source       *standaloneShipping // nil unless the log is standalone, writable and has a store
 	rewriter     *rewrite.Rewriter
 	places       *segment.Places
@@ -311,6 +313,7 @@ func newLog(dir string, opts Options) *Log {
 	l.tiers.Log = tieredLog{shippedLog{l}}
 	l.unstable.Store(noTransaction)
 	l.producers.late = -1
+	l.txnIndexes = replay.Indexes{Owner: txnIndexOwner{l}, Maintain: &l.maintain, Append: &l.append, ReadOnly: opts.ReadOnly}
 	l.maintain.checking = make(chan struct{}, 1)
 	l.life.stop, l.rewriter = make(chan struct{}), rewrite.New(rewritten{l}, l.files)
 	l.reader = reading.Reader{

@@ -224,7 +224,7 @@ func (o *opening) apply(entries []fs.DirEntry) (err error) {
 	// A seglog reader would rebuild a missing list of aborted transactions, but a Kafka broker
 	// treats it as empty.
 	for i := 0; err == nil && i < len(unlisted); i++ {
-		err = o.listAborted(unlisted[i])
+		err = o.txnIndexes.List(unlisted[i])
 		if errors.Is(err, replay.ErrOutcomeUnknown) { // committed readers report it
 			err = nil
 		}

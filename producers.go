@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -37,7 +37,6 @@ type producers struct {
 	knowsUnreplicated bool
 	// doubtBelow is the offset below which an open transaction may have lost its marker; see checkDoubtLocked.
 	doubtBelow int64
-	unlistable unlistable                // saves each abort another scan of the active segment
 	snapshots  []*producerstate.Snapshot // queued; the next flush writes them
 	// First offset of the last transaction reported as late, or -1.
 	late    int64
@@ -392,176 +391,22 @@ func (l *Log) checkProducerLocked(b record.Batch, origin producerstate.Origin, f
 	return d, verdict, err
 }
 
-// settleAborted makes the transaction index of s reliable, after a *replay.UnlistedError. The caller must not have a
-// segment acquired.
-func (l *Log) settleAborted(s *segment.Segment) error {
-	if err := l.checkAborted(s); err != nil {
-		return err
-	}
-	return l.listAborted(s)
-}
+// txnIndexOwner implements replay.Owner.
+type txnIndexOwner struct{ *Log }
 
-// checkAborted compares a transaction index that has no checksum with a replay of s, and replaces it if they disagree.
-// Appends go on during the replay.
-func (l *Log) checkAborted(s *segment.Segment) error {
-	l.maintain.Lock() // excludes truncation, retention and Refresh
-	defer l.maintain.Unlock()
-	if l.closed() || !l.set().Has(s) {
-		return nil // the caller tries again
-	}
-	listed, end, unchecked, err := l.uncheckedAborted(s)
-	if err != nil || !unchecked {
-		return err
-	}
-	segments := l.set().Slice()
-	var found []segment.AbortedTxn
-	var wrong bool
-	var unknown error
-	m, err := l.producersAt(segments, s.Base())
-	if err == nil {
-		if found, err = l.replay(segments).FindAborted(m, s.Base(), end); errors.Is(err, replay.ErrOutcomeUnknown) {
-			unknown, err = err, nil
-		}
-	}
-	if err == nil {
-		wrong, err = l.replay(segments).Contradicts(listed, found, m, l.logStart(), end)
-	}
-	// Where batches are damaged, the index knows more than the replay. Readers report that damage.
-	damaged := errors.Is(err, ErrCorrupt) || wrong && unknown != nil
-	if err != nil && !damaged {
-		return err
-	}
+func (l txnIndexOwner) Set() *segmentset.Set                     { return l.set() }
+func (l txnIndexOwner) Start() int64                             { return l.logStart() }
+func (l txnIndexOwner) UpperOf(next *segment.Segment) int64      { return l.upperOf(next) }
+func (l txnIndexOwner) Generation() int64                        { return l.generation() }
+func (l txnIndexOwner) IsClosed() bool                           { return l.closed() }
+func (l txnIndexOwner) Logger() *slog.Logger                     { return l.logger() }
+func (l txnIndexOwner) Acquire(s *segment.Segment) error         { return l.acquireHere(s) }
+func (l txnIndexOwner) Replay(all []*segment.Segment) replay.Log { return l.replay(all) }
+func (l txnIndexOwner) NoteSum(s *segment.Segment)               { l.files.NoteAbortedSums(s) }
+func (l txnIndexOwner) SavePoint()                               { l.savePointLocked() }
 
-	l.append.Lock()
-	defer l.append.Unlock()
-	if wrong && !damaged {
-		set := l.set()
-		var appended []segment.AbortedTxn
-		if upper := l.upperOf(set.After(s.Base())); upper > end {
-			if appended, err = l.replay(set.Slice()).FindAborted(m, end, upper); err != nil {
-				return err
-			}
-		}
-		return l.replaceAborted(set, s, append(found, appended...))
-	}
-	if err := l.acquireHere(s); err != nil {
-		return err
-	}
-	err = nil
-	if s.Hooks().Unchecked() { // otherwise it was lost meanwhile
-		err = s.Hooks().AcceptAborted(!damaged)
-	}
-	s.Release()
-	if err == nil && !l.opts.ReadOnly {
-		l.files.NoteAbortedSums(s)
-	}
-	return err
-}
-
-// uncheckedAborted returns the entries of an unchecked transaction index, and the end of s at the same moment.
-func (l *Log) uncheckedAborted(s *segment.Segment) (listed []segment.AbortedTxn, end int64, unchecked bool, err error) {
-	l.append.Lock()
-	defer l.append.Unlock()
-	if err := l.acquireHere(s); err != nil {
-		return nil, 0, false, err
-	}
-	defer s.Release()
-	if !s.Hooks().Unchecked() {
-		return nil, 0, false, nil
-	}
-	listed, _, err = s.Aborted(nil, 0, math.MaxInt64)
-	if errors.Is(err, segment.ErrUnlisted) { // damaged while it was open; listAborted rebuilds it
-		return nil, 0, false, nil
-	}
-	return listed, l.upperOf(l.set().After(s.Base())), err == nil, err
-}
-
-// listAborted rebuilds the lost transaction index of s. It replays the log starting at the newest
-// producer snapshot below s. The caller must not have a segment acquired.
-func (l *Log) listAborted(s *segment.Segment) error {
-	l.maintain.Lock() // excludes truncation, retention and Refresh
-	defer l.maintain.Unlock()
-	set := l.set()
-	if l.closed() || set.Floor(s.Base()) != s {
-		return nil // the caller tries again
-	}
-	if s == set.Active && !l.opts.ReadOnly { // block appends only if s is the active segment
-		l.append.Lock()
-		defer l.append.Unlock()
-	}
-	if err := l.acquireHere(s); err != nil {
-		return err
-	}
-	unlisted := s.Hooks().Unlisted()
-	s.Release()
-	if !unlisted {
-		return nil
-	}
-	return l.rebuildAborted(set, s)
-}
-
-// listActiveLocked rebuilds the active segment's list of aborted transactions, if it is missing,
-// before an abort is appended. seglog's readers would rebuild it, but a broker treats a missing
-// list as empty. If damage may hide a marker, the list stays missing, because a partial list would
-// pass for a complete one.
-func (l *Log) listActiveLocked() error {
-	for {
-		set := l.set()
-		now := unlistable{set.Active, l.generation()}
-		if l.producers.unlistable == now {
-			return nil
-		}
-		if _, _, err := set.Active.Aborted(nil, 0, 0); !errors.Is(err, segment.ErrUnlisted) {
-			return err
-		}
-		err := l.rebuildAborted(set, set.Active)
-		if errors.Is(err, replay.ErrOutcomeUnknown) { // committed readers report it
-			l.producers.unlistable = now
-			return nil
-		}
-		// The maintain lock is not held, so an older segment may be removed during the replay. Retry
-		// if the segment set has changed.
-		if err == nil || l.set() == set {
-			return err
-		}
-	}
-}
-
-// unlistable is a segment whose transaction index cannot be rebuilt, unless a truncation removes the damage.
-type unlistable struct {
-	segment    *segment.Segment
-	generation int64
-}
-
-// rebuildAborted fails if damage may hide a marker.
-func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment) error {
-	segments := set.Slice()
-	m, err := l.producersAt(segments, s.Base())
-	if err != nil {
-		return err
-	}
-	txns, err := l.replay(segments).FindAborted(m, s.Base(), l.upperOf(set.After(s.Base())))
-	if err != nil {
-		return err
-	}
-	return l.replaceAborted(set, s, txns)
-}
-
-// replaceAborted makes txns the transaction index of s.
-func (l *Log) replaceAborted(set *segmentset.Set, s *segment.Segment, txns []segment.AbortedTxn) (err error) {
-	if err := l.acquireHere(s); err != nil {
-		// The replay may have closed s to stay within the limit on open segments.
-		return err
-	}
-	s.Release()
-	l.logger().Info("rebuilt the transaction index", "segment", s.Name(), "transactions", len(txns))
-	if err = s.Hooks().ListAborted(txns); err == nil && s == set.Active && !l.opts.ReadOnly {
-		l.savePointLocked() // the previous resume point says that the segment has no transaction index
-	}
-	if err == nil && !l.opts.ReadOnly {
-		l.files.NoteAbortedSums(s)
-	}
-	return err
+func (l txnIndexOwner) ProducersAt(all []*segment.Segment, base int64) (*producerstate.Manager, error) {
+	return l.producersAt(all, base)
 }
 
 // savePointLocked saves a resume point, so that recovery after a process kill can start at the

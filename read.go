@@ -329,7 +329,7 @@ func (l *Log) retrying(read func() error) error { return l.reader.Retrying(read)
 func (l *Log) retry(a *reading.Attempt, err error) error {
 	var lost *replay.UnlistedError
 	if errors.As(err, &lost) {
-		err = l.settleAborted(lost.Segment)
+		err = l.txnIndexes.Settle(lost.Segment)
 	}
 	if l.tiers.cache != nil {
 		err = l.judgeRemote(a, err)

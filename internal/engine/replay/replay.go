@@ -1,5 +1,5 @@
 // Package replay scans the segments of a log to rebuild the producer state at an offset and the
-// list of aborted transactions.
+// list of aborted transactions. Indexes uses that to check and rebuild the transaction indexes of an open log.
 package replay
 
 import (
