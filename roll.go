@@ -2,9 +2,11 @@ package seglog
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog/internal/engine/durability"
 	"github.com/seglog/seglog/internal/engine/removal"
+	"github.com/seglog/seglog/internal/engine/upkeep"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/files/producerstate"
@@ -346,8 +349,8 @@ func (l *Log) reactivate(s *segment.Segment) error {
 	return s.Hooks().Reactivate()
 }
 
-// tasks is the log's background work. One goroutine runs the tasks, and exits when no task is
-// pending. A caller that needs a task done immediately runs the task itself, under the turn lock.
+// tasks is the log's background work. A caller that needs a task done immediately runs the task
+// itself, under the turn lock.
 type tasks struct {
 	// The turn lock is held while a task runs. A truncation holds it too, because a truncation would
 	// invalidate the offsets and segments that a running task has read.
@@ -355,9 +358,7 @@ type tasks struct {
 	timesFrom        int64       // see startListingTimes
 	snapshotsUnnamed atomic.Bool // new snapshots need a directory fsync; changed under turn
 
-	sync.Mutex
-	due     [taskKinds]func()
-	running bool
+	queue upkeep.Queue
 }
 
 // The kinds of tasks, in the order in which they run.
@@ -366,37 +367,10 @@ const (
 	taskRecoveryPoint
 	taskTimes
 	taskState
-	taskKinds
 )
 
-// schedule runs a task soon in the background. Requests of one kind coalesce until the task starts.
-// Once Close has begun no goroutine starts, and Close does the work itself.
-func (l *Log) schedule(kind int, do func()) {
-	c := &l.tasks
-	c.Lock()
-	defer c.Unlock()
-	c.due[kind] = do
-	if !c.running {
-		c.running = true
-		l.start(c.run)
-	}
-}
-
-func (c *tasks) run() {
-	for more := true; more; {
-		c.Lock()
-		due := c.due
-		clear(c.due[:])
-		more = slices.ContainsFunc(due[:], func(do func()) bool { return do != nil })
-		c.running = more
-		c.Unlock()
-		for _, do := range due {
-			if do != nil {
-				do()
-			}
-		}
-	}
-}
+// schedule runs a task soon in the background. Once Close has begun no goroutine starts, and Close does the work itself.
+func (l *Log) schedule(kind int, do func()) { l.tasks.queue.Add(kind, do, l.start) }
 
 // startFlush schedules flushSealed after a roll. If that flush fails, the next flush or Close retries
 // the work.
@@ -414,6 +388,20 @@ func (l *Log) startFlush() {
 			l.life.background.Go(func() { l.notifySealed(base) })
 		}
 		l.expireIdleProducers()
+	})
+}
+
+// startListingTimes schedules a scan for the times that the appends did not show: those of the records from before
+// this open, and of compressed batches that were copied. Each step reads a few megabytes, so that no flush waits long.
+// Only a task calls it.
+func (l *Log) startListingTimes(from int64) {
+	l.tasks.timesFrom = min(from, l.tasks.timesFrom)
+	l.schedule(taskTimes, func() {
+		next, more := l.reader.ListNextTimes(context.Background(), l.tasks.timesFrom)
+		l.tasks.timesFrom = math.MaxInt64
+		if more && !l.closed() {
+			l.startListingTimes(next)
+		}
 	})
 }
 

@@ -1,5 +1,5 @@
-// Package upkeep schedules the small background tasks of a log directory, and removes files after a
-// delay.
+// Package upkeep schedules the small background tasks of a log directory and of each log, and removes
+// files after a delay.
 package upkeep
 
 import (
