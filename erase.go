@@ -3,9 +3,9 @@ package seglog
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"maps"
 	"math"
 	"path/filepath"
@@ -21,6 +21,7 @@ import (
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/record"
 )
 
@@ -279,7 +280,7 @@ func (e *erasing) eraseSegments() error {
 	e.maintain.Unlock()
 	e.result.End = end
 	e.selection.End = end
-	aside, err := e.selection.FindAside(e.opts.FS, e.places.Files, e)
+	aside, err := e.selection.FindAside(e.opts.FS, e.places.Files, e.finder())
 	if err != nil {
 		return err
 	}
@@ -318,20 +319,17 @@ func (e *erasing) attempt(generation int64) error {
 	for _, t := range open {
 		e.selection.Open[t.ProducerID] = t.FirstOffset
 	}
-	ranges, err := e.Where(e.options.Keys)
+	ranges, err := e.finder().Where(e.options.Keys)
 	if err != nil {
 		return err
 	}
 	ranges = erasure.Merge(append(ranges, e.selection.Offsets()...))
 	e.searched = erasure.Merge(append(e.searched, ranges...))
-	if err := e.refuseOffloaded(ranges); err != nil {
-		return err
-	}
-	if err := e.refuseOffloadedBelowStart(); err != nil {
+	if err := e.finder().RefuseOffloaded(ranges); err != nil {
 		return err
 	}
 	if e.isCompacted() {
-		if err := e.selection.CheckLatest(e); err != nil {
+		if err := e.selection.CheckLatest(e.finder()); err != nil {
 			return err
 		}
 	}
@@ -346,23 +344,6 @@ func (e *erasing) attempt(generation int64) error {
 func (e *erasing) isCompacted() bool {
 	st := e.files.StateNow()
 	return e.settings().CleanupPolicy.Compacts() || ((e.owner == nil || e.opts.ReadOnly) && (st.Compaction.Policy != 0 || st.FirstDirty > 0))
-}
-
-func (e *erasing) refuseOffloaded(ranges []OffsetRange) error {
-	local := e.view.Load().LocalStart()
-	for _, r := range ranges {
-		err := e.eachBatch(r.First, min(r.Next, local), ReadLogEnd, func(b record.Batch) error {
-			chosen, err := e.selection.Choose(b)
-			if n := len(chosen); n > 0 && chosen[n-1] >= e.logStart() {
-				return e.errOffloaded(chosen[n-1])
-			}
-			return err
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // begin prepares for rewriting the segments from the offset `from` on.
@@ -465,113 +446,26 @@ func (e *erasing) listFiles() (err error) {
 	return err
 }
 
-func (e *erasing) Stored(r OffsetRange, visit func(record.Batch) error) error {
-	return e.eachBatch(r.First, min(r.Next, e.writes.End()), ReadLogEnd, visit)
+func (e *erasing) finder() *erasure.Finder {
+	return &erasure.Finder{Ctx: e.ctx, Log: searchedLog{e.Log}, Index: e.index, Selection: e.selection}
 }
 
-// Where returns whole segments. They include the records below the log start, which the index lacks.
-func (e *erasing) Where(keys [][]byte) (ranges []OffsetRange, err error) {
-	if len(keys) == 0 {
-		return nil, nil
+// searchedLog implements erasure.Source.
+type searchedLog struct{ *Log }
+
+func (l searchedLog) View() *view               { return l.view.Load() }
+func (l searchedLog) End() int64                { return l.writes.End() }
+func (l searchedLog) LocalSize() (int64, error) { return l.size() }
+func (l searchedLog) MaxDecompressed() int64    { return l.settings().MaxDecompressedBytes }
+
+func (l searchedLog) StoredBatches(ctx context.Context, from, to int64, committedOnly bool) iter.Seq2[record.Batch, error] {
+	isolation := ReadLogEnd
+	if committedOnly {
+		isolation = ReadCommitted
 	}
-	if e.index == nil || e.selection.Jobs || e.scanIsCheaper(len(keys)) {
-		return []OffsetRange{{First: 0, Next: e.selection.End}}, nil
-	}
-	found := map[OffsetRange]bool{}
-	var offsets []int64
-	for _, key := range keys {
-		for q := (keyindex.Query{Key: key, To: e.selection.End}); q.From < q.To; {
-			offsets, err = e.index.Find(e.ctx, &q, offsets)
-			if errors.Is(err, ErrOffsetOutOfRange) && e.writes.End() >= q.To { // retention has moved the log start
-				continue
-			} else if err != nil {
-				return nil, err
-			} else if len(offsets) == 0 {
-				break
-			}
-			for _, offset := range offsets {
-				found[e.segmentAround(offset)] = true
-			}
-		}
-	}
-	if v := e.view.Load(); v.Set.First().Base() < v.Start {
-		ranges = append(ranges, OffsetRange{First: 0, Next: v.Start})
-	}
-	for r := range found {
-		ranges = append(ranges, r)
-	}
-	return erasure.Merge(ranges), nil
+	return l.Hooks().UncheckedBatches(ctx, from, &IterOptions{To: Before(to), Isolation: isolation})
 }
 
-// scanIsCheaper reports whether reading the whole log costs less than looking up so many keys.
-func (e *erasing) scanIsCheaper(keys int) bool {
-	const bytesPerLookup = 64 // far less than a scan reads in the time of one look-up
-	size, err := e.size()
-	return err == nil && e.view.Load().LocalStart() <= e.logStart() && size/bytesPerLookup < int64(keys)
-}
-
-// segmentAround returns the offsets of the segment that has an offset, up to the end of the selection.
-func (e *erasing) segmentAround(offset int64) OffsetRange {
-	v := e.view.Load()
-	first, next := v.Set.Around(offset)
-	for s := range v.Offloaded(offset) {
-		first, next = s.BaseOffset, s.Next
-		break
-	}
-	return OffsetRange{First: min(first, offset), Next: min(max(next, offset+1), e.selection.End)}
-}
-
-func (e *erasing) Records(r OffsetRange, visit func(*Record, bool) error) error {
-	stable, err := e.LastStableOffset()
-	if err != nil {
-		return err
-	}
-	watermark := e.HighWatermark()
-	it := record.NewIterator(record.DecodeOptions{MaxDecompressed: e.settings().MaxDecompressedBytes})
-	defer it.Close()
-	next, end := max(r.First, e.logStart()), r.Next
-	read := func(from, to int64, isolation Isolation) error {
-		return e.eachBatch(from, to, isolation, func(b record.Batch) error {
-			if b.IsControl() {
-				return nil
-			}
-			committed := isolation == ReadCommitted || !b.IsTransactional()
-			for r, err := range b.Records(it) {
-				if err == nil && r.Offset >= next && r.Offset < end {
-					next = r.Offset + 1
-					err = visit(r, committed && r.Offset < watermark)
-				}
-				if err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	}
-	if err := read(r.First, min(r.Next, stable), ReadCommitted); err != nil {
-		return err
-	}
-	// The high watermark may divide a batch. The first read leaves that out, so the second begins with it.
-	return read(max(r.First, stable), min(max(r.Next, stable+1), e.writes.End()), ReadLogEnd)
-}
-
-// eachBatch visits the batches with offsets in [from, to), except those that retention removes first.
-func (e *erasing) eachBatch(from, to int64, isolation Isolation, visit func(record.Batch) error) error {
-	from = max(from, e.logStart())
-	if from >= to {
-		return nil
-	}
-	for b, err := range e.Hooks().UncheckedBatches(e.ctx, from, &IterOptions{To: Before(to), Isolation: isolation}) {
-		if errors.Is(err, ErrOffsetOutOfRange) && e.logStart() > from {
-			return e.eachBatch(from, to, isolation, visit)
-		}
-		if err == nil {
-			err = visit(b)
-		}
-		if err != nil {
-			return err
-		}
-		from = b.NextOffset()
-	}
-	return nil
+func (l searchedLog) RemoteFile(ctx context.Context, list *tier.List, s *tier.Segment) *tier.File {
+	return l.tiers.cache.File(tier.Access{Ctx: ctx, Closed: l.life.stop, Scan: tier.ScanBytes, Until: s.Next}, list, s)
 }

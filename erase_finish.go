@@ -2,20 +2,14 @@ package seglog
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"maps"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/erasure"
-	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
-	"github.com/seglog/seglog/internal/files/layout"
-	"github.com/seglog/seglog/internal/files/topicfile"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -51,21 +45,7 @@ func (e *erasing) emptyCaches() error {
 		e.tiers.cache.Empty()
 		return nil
 	}
-	dirs := []string{e.files.Path}
-	if root := e.files.Root(); root != "" && !brokermeta.HadBroker(e.opts.FS, root) { // a broker's cache has only indexes
-		dirs = append(dirs, root)
-	}
-	for _, dir := range dirs {
-		cache := filepath.Join(dir, layout.RemoteCacheName)
-		_, err := e.opts.FS.Stat(cache)
-		if err == nil {
-			err = errors.Join(vfs.RemoveTree(e.opts.FS, cache), e.opts.FS.SyncDir(dir))
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
+	return erasure.RemoveCaches(e.opts.FS, e.files.Path, e.files.Root())
 }
 
 // removeDeleted removes the files with records that wait for their removal.
@@ -86,14 +66,7 @@ func (e *erasing) removeDeleted() error {
 		if err := e.finishRemoval(); err != nil {
 			return err
 		}
-		entries, err := e.opts.FS.ReadDir(e.files.Path)
-		for _, entry := range entries {
-			f, _ := layout.ParseFile(entry.Name())
-			if (f.Kind == layout.Log && f.State == layout.Deleted) || f.Name == layout.TailTempName {
-				err = errors.Join(err, vfs.RemoveIfExists(e.opts.FS, filepath.Join(e.files.Path, f.Name)))
-			}
-		}
-		return errors.Join(err, e.opts.FS.SyncDir(e.files.Path))
+		return erasure.RemoveDeletedFiles(e.opts.FS, e.files.Path)
 	})
 }
 
@@ -241,21 +214,7 @@ func (e *erasing) describeRemains() {
 	}
 	r.Replicas = e.metadata.OtherReplicas(e.topic, e.partition)
 	if e.copyTopics == nil {
-		e.copyTopics = e.findCopyTopics(parent)
+		e.copyTopics = erasure.FindCopyTopics(fsys, parent, e.places.Topics, e.metadata)
 	}
 	r.Topics = append(r.Topics, e.copyTopics.Of(e.topic)...)
-}
-
-func (e *erasing) findCopyTopics(dir string) *erasure.CopyTopics {
-	stored, _ := topicfile.Read(e.opts.FS, dir, e.metadata) // without it, only the names of the topics count
-	topics := slices.Clip(e.places.Topics)
-	if e.metadata != nil {
-		topics = slices.AppendSeq(topics, maps.Keys(e.metadata.Topics))
-	}
-	return erasure.NewCopyTopics(topics, func(topic string) map[string]string {
-		if own, found := stored.Topics[topic]; found || e.metadata.Topic(topic) == nil {
-			return own.Settings
-		}
-		return e.metadata.Topic(topic).Settings
-	})
 }

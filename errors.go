@@ -92,7 +92,7 @@ var (
 	ErrNeedsStore = fault.ErrNeedsStore
 	// ErrOffloaded: a truncation, a compaction or an erasure would have to change segments that are
 	// only in the remote store.
-	ErrOffloaded = errors.New("offloaded segments cannot be changed")
+	ErrOffloaded = tier.ErrOffloaded
 	// ErrMessageTooLarge: a batch is larger than MaxMessageBytes, or its uncompressed records exceed
 	// a limit such as MaxDecompressedBytes. Kafka: MESSAGE_TOO_LARGE (10).
 	ErrMessageTooLarge = errors.New("batch too large")

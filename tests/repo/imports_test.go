@@ -110,7 +110,7 @@ var allowedImports = map[string][]string{
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 
 	"internal/engine/epochs":  {"internal/engine/condition", "internal/base/fault", "internal/engine/logfiles", "internal/engine/rewound", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/leaderepoch"},
-	"internal/engine/erasure": {"internal/base/fault", "record", "segment", "internal/files/brokermeta", "internal/files/layout", "internal/store/tier", "internal/vfs"},
+	"internal/engine/erasure": {"internal/base/fault", "record", "segment", "internal/files/brokermeta", "internal/files/layout", "internal/store/tier", "internal/vfs", "internal/engine/keyindex", "internal/engine/reading", "internal/files/topicfile"},
 	"internal/engine/linger":  {"internal/base/waiting", "record"},
 	"internal/engine/rewrite": {"internal/base/wallclock", "internal/engine/condition", "internal/files/manifest", "internal/base/waiting", "compaction", "internal/base/fault", "record", "segment", "internal/files/checkpoint", "internal/files/layout", "internal/engine/logfiles", "internal/engine/lookup", "internal/engine/segmentset", "internal/vfs"},
 

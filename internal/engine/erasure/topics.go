@@ -1,11 +1,14 @@
 package erasure
 
 import (
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/topicfile"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // This file has what an erasure must know of topics.
@@ -67,4 +70,19 @@ func (c *CopyTopics) Of(source string) []string {
 	}
 	slices.Sort(found)
 	return slices.Compact(found)
+}
+
+// FindCopyTopics returns the CopyTopics of a log directory, which has partitions of the given topics. metadata may be nil.
+func FindCopyTopics(fsys vfs.FS, dir string, topics []string, metadata *brokermeta.Metadata) *CopyTopics {
+	stored, _ := topicfile.Read(fsys, dir, metadata) // without it, only the names of the topics count
+	topics = slices.Clip(topics)
+	if metadata != nil {
+		topics = slices.AppendSeq(topics, maps.Keys(metadata.Topics))
+	}
+	return NewCopyTopics(topics, func(topic string) map[string]string {
+		if own, found := stored.Topics[topic]; found || metadata.Topic(topic) == nil {
+			return own.Settings
+		}
+		return metadata.Topic(topic).Settings
+	})
 }

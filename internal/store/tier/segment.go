@@ -145,3 +145,6 @@ func Reported(err error) error {
 	}
 	return err
 }
+
+// ErrOffloaded refuses a change of records that are only in the remote store.
+var ErrOffloaded = errors.New("offloaded segments cannot be changed")
