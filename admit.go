@@ -158,6 +158,24 @@ func KeyAt(key []byte, offset int64) Condition {
 	return Condition{onKey: true, key: string(key), offset: offset}
 }
 
+type since struct {
+	revision string
+	keys     map[string]bool
+}
+
+// UnchangedSince returns a condition for a reader that keeps the state of keys, such as a table. It holds if
+// [Log.CheckPosition] says GoOn for the reader's position and revision, and no record from that position on has one of the
+// keys. The records of open and aborted transactions count too. Otherwise the error matches ErrConflict.
+//
+// It needs no key index, because it reads only the records from the position on.
+func UnchangedSince(position int64, revision string, keys ...[]byte) Condition {
+	s := &since{revision, make(map[string]bool, len(keys))}
+	for _, key := range keys {
+		s.keys[string(key)] = true
+	}
+	return Condition{offset: position, since: s}
+}
+
 // ConflictError says what a Condition found. It matches ErrConflict.
 type ConflictError struct {
 	// Key is the key that was passed to KeyAt, or nil for EndsAt.
@@ -189,7 +207,7 @@ type keyLookup struct {
 	unstable                    bool // the record's transaction may still be aborted
 	generation, changes, aborts int64
 	watch                       *keyindex.Watch
-	watches                     []*keyindex.Watch // for UnchangedSince; `changes` is the sum of theirs
+	group                       keyindex.Group // for UnchangedSince
 	erasures                    int64
 }
 
@@ -245,6 +263,54 @@ func (l *Log) lastUnstableOfKey(ctx context.Context, key []byte, stable, end int
 	}
 }
 
+// lookUpSince checks the condition for the records that the log has now, without holding the append lock. On success the
+// caller must remove the watches of the result, which record later appends of the keys.
+func (l *Log) lookUpSince(ctx context.Context, c *Condition) (k keyLookup, err error) {
+	l.append.Lock()
+	k.group = l.admission.watches.AddGroup(c.since.keys)
+	k.generation, k.erasures = l.generation(), l.files.LastState().Erasures
+	end := l.writes.End()
+	l.append.Unlock()
+
+	if err = l.findSince(ctx, c, end); err != nil {
+		l.append.Lock()
+		l.unwatchLocked(&k)
+		l.append.Unlock()
+	}
+	return k, err
+}
+
+func (l *Log) findSince(ctx context.Context, c *Condition, end int64) error {
+	if from := max(c.offset, l.logStart()); from < end {
+		for r, err := range l.Hooks().UncheckedRecords(ctx, from, &IterOptions{Isolation: ReadLogEnd, To: end}) {
+			if err != nil && from < l.logStart() {
+				return errStale
+			} else if err != nil {
+				return err
+			}
+			if r.Key != nil && c.since.keys[string(r.Key)] {
+				return changedSince(string(r.Key), r.Offset, c.offset)
+			}
+		}
+	}
+	check, err := l.CheckPosition(c.offset, c.since.revision) // last, so that it finds what was removed ahead of the read
+	if err == nil && check.Advice != GoOn {
+		return fmt.Errorf("%w: %v", ErrConflict, check.Cause)
+	}
+	return err
+}
+
+func changedSince(key string, offset, position int64) error {
+	return fmt.Errorf("%w: key %.64q has a record at offset %d, expected none from offset %d on", ErrConflict, key, offset, position)
+}
+
+func (l *Log) unwatchLocked(k *keyLookup) {
+	if k.watch != nil {
+		l.admission.watches.Remove(k.watch)
+	}
+	l.admission.watches.RemoveGroup(&k.group)
+}
+
 // checkConditionLocked returns a *ConflictError if c does not hold, and errStale if its key must be
 // looked up again.
 func (l *Log) checkConditionLocked(c *Condition, k *keyLookup) error {
@@ -267,6 +333,13 @@ func (l *Log) checkConditionLocked(c *Condition, k *keyLookup) error {
 	}
 	if k.offset != c.offset {
 		return &ConflictError{Key: []byte(c.key), Expected: c.offset, Actual: k.offset}
+	}
+	return nil
+}
+
+func (l *Log) checkSinceLocked(k *keyLookup) error {
+	if k.group.Changed() || k.generation != l.generation() || k.erasures != l.files.LastState().Erasures {
+		return errStale // the next look-up finds the cause
 	}
 	return nil
 }

@@ -73,3 +73,35 @@ func (ws *Watches) note(b record.Batch, it *record.Iterator) error {
 	}
 	return it.Err()
 }
+
+// Group watches several keys together. The zero value watches nothing.
+type Group struct {
+	watches []*Watch
+	changes int64 // their sum when the group was added
+}
+
+// AddGroup watches the keys until RemoveGroup.
+func (ws *Watches) AddGroup(keys map[string]bool) Group {
+	g := Group{watches: make([]*Watch, 0, len(keys))}
+	for key := range keys {
+		w := ws.Add(key)
+		g.watches, g.changes = append(g.watches, w), g.changes+w.Changes
+	}
+	return g
+}
+
+// RemoveGroup undoes AddGroup.
+func (ws *Watches) RemoveGroup(g *Group) {
+	for _, w := range g.watches {
+		ws.Remove(w)
+	}
+}
+
+// Changed reports whether one of the keys may have been appended since AddGroup.
+func (g *Group) Changed() bool {
+	var changes int64
+	for _, w := range g.watches {
+		changes += w.Changes
+	}
+	return changes != g.changes
+}
