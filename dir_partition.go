@@ -123,6 +123,14 @@ func (d *Dir) Partition(topic string, n int32) (*Log, error) {
 	return give(d.Hooks().Partition(topic, n))
 }
 
+// give records that a log goes to the program, so that an operator's command does not close it.
+func give(l *Log, err error) (*Log, error) {
+	if err == nil && !l.given.Load() {
+		l.given.Store(true)
+	}
+	return l, err
+}
+
 // Partition is Dir.Partition for seglog's own code; see RefuseGiven.
 func (d dirHooks) Partition(topic string, n int32) (*Log, error) {
 	p, err := d.partition(topicPartition{topic, n})
