@@ -14,6 +14,7 @@ import (
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/dir/checkpoints"
+	"github.com/seglog/seglog/internal/dir/groupholds"
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/rewound"
@@ -64,8 +65,7 @@ type partition struct {
 
 	rewinds rewound.Tracker
 
-	positions atomic.Pointer[groupPositions] // see readPositions
-	resets    atomic.Int64                   // counts the moves back of the groups that hold the partition
+	groups groupholds.Holds
 
 	unlisted  bool // it comes from lostPartition
 	discarded bool // the partition was deleted while its directory was absent; set when the Dir is opened
@@ -101,6 +101,7 @@ func (p *partition) setPhase(phase int32) {
 func (d *Dir) newPartition(tp topicPartition) *partition {
 	p := &partition{topicPartition: tp, dir: d, path: d.file(tp.String()), serial: d.serial.Add(1)}
 	p.checkpointed = checkpoints.NewPartition(tp.topic, tp.partition, p.checkpointedLog)
+	p.groups.Partition = heldPartition{p}
 	return p
 }
 

@@ -148,7 +148,7 @@ func (d *Dir) changeStored(verb, topic string, change func() (topicconfig.GroupC
 		groups, err := change()
 		if groups.Concerns(topic) {
 			d.awaitNewGroups(groups)
-			d.logNewGroups(topic, groups)
+			groups.Log(d.groupLogger(), topic)
 		}
 		return err
 	})

@@ -1,9 +1,11 @@
 package topicconfig
 
 import (
+	"log/slog"
 	"slices"
 	"strings"
 
+	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/topicfile"
@@ -78,4 +80,24 @@ func onlyGroups(settings Settings) Settings {
 		return Settings{properties.RetentionGroups: names}
 	}
 	return nil
+}
+
+// Log logs the change of a topic's groups. It is a warning if a hold ends.
+func (c GroupChange) Log(logger *slog.Logger, topic string) {
+	before, now := c.Before.Of(topic), c.After.Of(topic)
+	log := logger.With("topic", topic)
+	level := slog.LevelInfo
+	if slices.ContainsFunc(before, func(group string) bool { return !slices.Contains(now, group) }) {
+		level = slog.LevelWarn
+	}
+	condition.Notice.Log(log, level, "the groups that hold a topic have changed", "before", before, "now", now)
+	for _, group := range now {
+		switch {
+		case slices.Contains(before, group):
+		case properties.LooksLikePattern(group):
+			condition.Notice.Warn(log, "a name in seglog.retention.groups is not a pattern; an absent group holds every record", "group", group)
+		case properties.LooksLikeList(group):
+			condition.Notice.Warn(log, "only commas separate the names in seglog.retention.groups; an absent group holds every record", "group", group)
+		}
+	}
 }
