@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/engine/condition"
+	"github.com/seglog/seglog/internal/engine/recovery"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/repair"
@@ -380,7 +381,7 @@ func (r *restoring) checkLog(dir string, want backup.Log, head *backup.State) er
 		opts.SegmentIndexBytes = 16 * int(offsets+4) // nothing is appended, and an index has at most one entry per offset
 	}
 	l, err := open(path, opts)
-	if errors.As(err, new(*lostError)) || want.Lost != (backup.Loss{}) && isLoss(err) { // the other logs are still worth having
+	if errors.As(err, new(*recovery.LostError)) || want.Lost != (backup.Loss{}) && isLoss(err) { // the other logs are still worth having
 		condition.Covered.Warn(cmp.Or(r.opts.Logger, slog.Default()), "a restored log lacks records, and stays offline until it is repaired", "cause", err)
 		return nil
 	} else if err != nil {

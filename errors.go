@@ -365,12 +365,6 @@ type doubtError struct{ error }
 
 func (e *doubtError) Unwrap() []error { return []error{e.error, errInDoubt, ErrCorrupt} }
 
-// lostError is a CorruptionError for a whole file, which has no position.
-type lostError struct{ CorruptionError }
-
-func (e *lostError) Error() string { return e.File + ": " + e.Err.Error() }
-func (e *lostError) Unwrap() error { return &e.CorruptionError }
-
 // kafkaErrors is searched from the top. Storage failures come first, and specific errors
 // before general ones.
 var kafkaErrors = []struct {

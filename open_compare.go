@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/recovery"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/engine/scrub"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -19,7 +19,6 @@ import (
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/refetch"
-	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -50,9 +49,9 @@ func (o *opening) examine() (err error) {
 		return err
 	}
 	if len(o.found.Bases) == 0 {
-		return cmp.Or(err, o.refuseEmptied())
+		return cmp.Or(err, recovery.RefuseEmptied(o.files))
 	}
-	err = cmp.Or(err, o.refuseHoles())
+	err = cmp.Or(err, recovery.RefuseHoles(o.files, o.found, o.remote))
 	last := len(o.found.Bases) - 1
 	closed := o.closedCleanly(o.files.OpenOne(o.found, last), o.clean)
 	if err == nil && !closed && (o.owner == nil || !o.files.BrokerClosed()) {
@@ -62,7 +61,7 @@ func (o *opening) examine() (err error) {
 		err = o.refuseLostTail()
 	}
 	if base := o.files.Findings.LostSegment; base > 0 && err == nil {
-		err = o.lostFile(layout.LogName(base), OffsetRange{First: base}, errSegmentLost)
+		err = recovery.LostFile(layout.LogName(base), OffsetRange{First: base}, errSegmentLost)
 	}
 	switch p := o.toRecover; {
 	case p != nil && len(p.Segments) > 0:
@@ -79,51 +78,6 @@ func (o *opening) examine() (err error) {
 	}
 	o.endsAt = max(o.endsAt, o.files.State.LogStartOffset) // a log that ends below its start begins again there
 	return err
-}
-
-// refuseEmptied returns an error if a log without segments may have had records.
-func (o *opening) refuseEmptied() error {
-	if lost, err := o.files.HasLostAll(); !lost {
-		return err
-	}
-	all := OffsetRange{First: o.files.State.LogStartOffset, Next: o.files.State.DurableEnd}
-	return o.lostFile(filepath.Base(o.files.Path), all, errors.New("all its segments are missing, and were not deleted"))
-}
-
-// refuseHoles returns an error if offsets are lost before the last segment.
-func (o *opening) refuseHoles() error {
-	f, st := &o.files.Findings, o.files.State
-	if len(f.Replaced) > 0 {
-		return o.lostFile(layout.LogName(f.Replaced[0]), OffsetRange{}, logfiles.ErrReplaced)
-	} else if hole := tier.Hole(o.remote, st.LogStartOffset, st.KnownGaps); hole.First < hole.Next {
-		return o.lostFile(layout.TiersName, hole, fmt.Errorf("%v are in neither tier", hole))
-	}
-	if len(f.Missing) == 0 {
-		return nil
-	}
-	r := f.Missing[0]
-	if f.ManifestLost {
-		return o.lostFile(layout.ManifestName, r, fmt.Errorf("it is lost, so nothing shows that the absent %v were removed on purpose", r))
-	}
-	return o.lostOffsets(r)
-}
-
-// lostOffsets returns the error for a hole. It names only a file that exists, or is known to have existed.
-func (o *opening) lostOffsets(r OffsetRange) error {
-	base, shortened, known := o.files.HolderOf(r)
-	why := fmt.Errorf("%v are missing, and were not deleted", r)
-	before, _ := slices.BinarySearch(o.found.Bases, r.First+1)
-	hasIndex := slices.ContainsFunc(o.found.Orphans, func(f layout.File) bool { return f.Base == r.First })
-	if shortened {
-		why = fmt.Errorf("it has lost its end: %w", why)
-	} else if !known && !hasIndex && before > 0 {
-		base, why = o.found.Bases[before-1], fmt.Errorf("after this segment, %w", why)
-	}
-	return &lostError{CorruptionError{File: layout.LogName(base), BaseOffset: base, FirstOffset: r.First, LastOffset: r.Next - 1, Err: why}}
-}
-
-func (o *opening) lostFile(name string, r OffsetRange, why error) error {
-	return &lostError{CorruptionError{File: name, BaseOffset: r.First, FirstOffset: r.First, LastOffset: r.Next - 1, Err: why}}
 }
 
 // compare completes the log from its copy, if the store is claimed or the log shows a loss. The argument
@@ -150,7 +104,7 @@ func (o *opening) compare(refusal error) error {
 	case !f.Ships || errors.Is(refusal, ErrNeedsStore) || !lost && !isLoss(refusal):
 		return o.inDoubt(refusal)
 	case r.Store == backup.Reader{}:
-		return o.inDoubt(cmp.Or(refusal, o.lostFile(filepath.Base(f.Path), OffsetRange{}, errors.New("its first records are absent, and were not deleted"))))
+		return o.inDoubt(cmp.Or(refusal, recovery.LostFile(filepath.Base(f.Path), OffsetRange{}, errors.New("its first records are absent, and were not deleted"))))
 	default:
 		if err := r.FindCopy(); err != nil {
 			return o.cannotFetch(err)
@@ -210,7 +164,7 @@ func (l *Log) folder() string {
 
 func isLoss(err error) bool {
 	var damage *CorruptionError
-	return errors.As(err, new(*lostError)) || errors.As(err, new(*MissingEndError)) || errors.As(err, &damage) && damage.File == layout.TiersName
+	return errors.As(err, new(*recovery.LostError)) || errors.As(err, new(*MissingEndError)) || errors.As(err, &damage) && damage.File == layout.TiersName
 }
 
 // inDoubt adds to a refusal for a loss the command that ends it.
