@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -15,8 +14,6 @@ import (
 
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/recovery"
-	"github.com/seglog/seglog/internal/files/brokermeta"
-	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/repair"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/vfs"
@@ -48,32 +45,12 @@ func restoreBeside(ctx context.Context, fsys FS, from, target string) (res Backu
 	if err != nil {
 		return res, err
 	}
-	if target, err = vfs.Abs(fsys, target); err != nil {
-		return res, err
-	}
-	target = fsys.Resolve(target)
-	entries, err := fsys.ReadDir(target)
-	if len(entries) > 0 {
-		return res, fmt.Errorf("%w: the target holds %q; restore to a new directory", fs.ErrExist, entries[0].Name())
-	}
-	if err == nil {
-		err = fsys.Remove(target)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return res, err
-	}
-	work := filepath.Clean(target) + ".seglog-restoring"
-	if err := vfs.RemoveTree(fsys, work); err != nil {
-		return res, err
-	}
-	point, err := restoreFrom(ctx, store, work, RestoreFromOptions{FS: fsys})
-	if err == nil {
-		err = fsys.Rename(work, target)
-	}
-	if err != nil {
-		return res, errors.Join(err, vfs.RemoveTree(fsys, work))
-	}
-	return point.BackupResult, fsys.SyncDir(filepath.Dir(work))
+	err = backup.RestoreBeside(fsys, target, func(work string) error {
+		point, err := restoreFrom(ctx, store, work, RestoreFromOptions{FS: fsys})
+		res = point.BackupResult
+		return err
+	})
+	return res, err
 }
 
 // RestoreFromOptions are the options of RestoreFrom. The zero value selects the newest restore point.
@@ -259,7 +236,7 @@ func (r *restoring) find(ctx context.Context, store remote.Store) error {
 		return err
 	}
 	if len(r.opts.Topics) > 0 {
-		point.State, err = selectTopics(point.State, r.opts.Topics)
+		point.State, err = point.State.OfTopics(r.opts.Topics)
 		if err != nil {
 			return err
 		}
@@ -279,35 +256,6 @@ func (r *restoring) download(ctx context.Context) error {
 			"store", r.store.String(), "partitions", r.point.LeftOut)
 	}
 	return r.Run(ctx, r.point)
-}
-
-// selectTopics returns a copy of the state that has only the given topics, plus those of the coordinators.
-// Without them, an open transaction would never end, and a share group would lose its progress.
-func selectTopics(all *backup.State, topics []string) (*backup.State, error) {
-	some, found := *all, map[string]bool{}
-	some.Folders = maps.Clone(all.Folders)
-	unwanted := func(dir string) bool {
-		name, err := layout.ParseDir(dir)
-		return err == nil && !slices.Contains(topics, name.Topic) && !brokermeta.HasCoordinator(name.Topic)
-	}
-	some.LeftOut = slices.DeleteFunc(slices.Clone(all.LeftOut), unwanted)
-	for dir, folder := range all.Folders {
-		name, err := layout.ParseDir(dir)
-		if folder.Log == nil || err != nil {
-			continue
-		}
-		found[name.Topic] = true
-		if unwanted(dir) {
-			delete(some.Folders, dir)
-		}
-	}
-	for _, topic := range topics {
-		if !found[topic] {
-			return nil, fmt.Errorf("%w: the point at %s has no topic %.300q; for a deleted topic, choose a time before its deletion",
-				ErrNoPoint, backup.FormatTime(all.Time), topic)
-		}
-	}
-	return &some, nil
 }
 
 func (r *restoring) begin(store remote.Store, target string) error {

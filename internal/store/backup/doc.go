@@ -69,6 +69,7 @@
 // Reading:
 //
 //	restore.go         writing a point to a directory
+//	restore_beside.go  doing that under a temporary name
 //	strays.go          removing from that directory what the point does not have
 //	follow.go          reading the chain while it grows, for a standby
 //	lost.go            leader epochs and transactions of a restored directory

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
@@ -480,4 +481,33 @@ func (r *Restore) spareHidden(s *State) error {
 		}
 	}
 	return err
+}
+
+// OfTopics returns a copy of the state that has only the given topics, plus those of the coordinators.
+// Without them, an open transaction would never end, and a share group would lose its progress.
+func (s *State) OfTopics(topics []string) (*State, error) {
+	some, found := *s, map[string]bool{}
+	some.Folders = maps.Clone(s.Folders)
+	unwanted := func(dir string) bool {
+		name, err := layout.ParseDir(dir)
+		return err == nil && !slices.Contains(topics, name.Topic) && !brokermeta.HasCoordinator(name.Topic)
+	}
+	some.LeftOut = slices.DeleteFunc(slices.Clone(s.LeftOut), unwanted)
+	for dir, folder := range s.Folders {
+		name, err := layout.ParseDir(dir)
+		if folder.Log == nil || err != nil {
+			continue
+		}
+		found[name.Topic] = true
+		if unwanted(dir) {
+			delete(some.Folders, dir)
+		}
+	}
+	for _, topic := range topics {
+		if !found[topic] {
+			return nil, fmt.Errorf("%w: the point at %s has no topic %.300q; for a deleted topic, choose a time before its deletion",
+				ErrNoPoint, FormatTime(s.Time), topic)
+		}
+	}
+	return &some, nil
 }
