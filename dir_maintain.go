@@ -24,9 +24,9 @@ import (
 type maintenance struct {
 	*upkeep.Scheduler
 	removals upkeep.Removals
-	flush    upkeep.Alarm // when a log may have to be flushed
-	urgent   urgentRetention
-	pauses   atomic.Int32 // see PauseRetention
+	flush    upkeep.Alarm  // when a log may have to be flushed
+	urgent   upkeep.Urgent // the topics whose settings were changed on a full disk
+	pauses   atomic.Int32  // see PauseRetention
 }
 
 func (d *Dir) initMaintenance() {
@@ -52,7 +52,7 @@ func (d *Dir) startMaintenance() {
 		upkeep.Every("producer expiry", d.opts.ProducerExpirationCheckInterval, d.expireProducers),
 		upkeep.Every("late transactions", transactionCheckInterval, d.watchTransactions),
 		upkeep.Every("deleted files", deletionCheckInterval, d.checkUnsyncedFiles),
-		d.retention(time.Now().Add(d.opts.InitialTaskDelay)),
+		upkeep.Rounds("retention", d.opts.InitialTaskDelay, d.opts.RetentionCheckInterval, d.retentionPaused, d.all, d.retain),
 		{Name: "removal", At: m.removals.At, Step: m.removals.RemoveNext},
 		{Name: "retention", At: m.urgent.At, Step: d.retainUrgently},
 	}
@@ -312,37 +312,8 @@ func (d *Dir) PauseRetention() (resume func()) {
 	return sync.OnceFunc(func() { d.maintenance.pauses.Add(-1) })
 }
 
-func (p *partition) retentionPaused() bool { return p.dir.maintenance.pauses.Load() > 0 }
-
-// retention is the task that applies retention to one log after the other.
-func (d *Dir) retention(first time.Time) upkeep.Task {
-	next := first
-	var began time.Time
-	var left []*partition
-	return upkeep.Task{
-		Name: "retention",
-		At:   func() time.Time { return next },
-		Step: func(ctx context.Context, now time.Time) error {
-			if d.maintenance.pauses.Load() > 0 {
-				next = now.Add(time.Second)
-				return nil
-			}
-			if left == nil {
-				began, left = now, slices.Clone(d.all())
-			}
-			var err error
-			if len(left) > 0 {
-				err = d.retain(ctx, left[0])
-				left = left[1:]
-			}
-			next = now
-			if len(left) == 0 {
-				left, next = nil, began.Add(d.opts.RetentionCheckInterval)
-			}
-			return err
-		},
-	}
-}
+func (d *Dir) retentionPaused() bool       { return d.maintenance.pauses.Load() > 0 }
+func (p *partition) retentionPaused() bool { return p.dir.retentionPaused() }
 
 // retain applies retention to one log. It ignores ErrFailed, because a failed log has already
 // reported its failure.
@@ -388,35 +359,19 @@ func (d *Dir) warnOfLargeSegments(p *partition, o *Options) {
 		"topic", p.topic, "setting", setting, "limit", limit, "segment_bytes", o.SegmentBytes, "advice", fmt.Sprintf("segment.bytes=%d", advised))
 }
 
-// urgentRetention holds the topics whose settings were changed on a full disk.
-type urgentRetention struct {
-	upkeep.Alarm
-	mu     sync.Mutex
-	topics []string
-}
-
 // retainSoon has retention applied to a topic now, if the disk is full. Otherwise the next round applies it,
 // as in Kafka, which leaves time to correct a wrong setting.
 func (d *Dir) retainSoon(topics ...string) {
 	if d.opts.ManualMaintenance || !errors.Is(d.CheckSpace(), ErrNoSpace) {
 		return
 	}
-	u := &d.maintenance.urgent
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.topics = append(u.topics, topics...)
-	u.Set(time.Now())
+	d.maintenance.urgent.Add(topics...)
 	d.maintenance.Wake()
 }
 
 // retainUrgently applies retention to the topics of retainSoon.
 func (d *Dir) retainUrgently(ctx context.Context, _ time.Time) error {
-	u := &d.maintenance.urgent
-	u.mu.Lock()
-	topics := u.topics
-	u.topics = nil
-	u.Clear()
-	u.mu.Unlock()
+	topics := d.maintenance.urgent.Take()
 	var errs []error
 	for _, p := range d.all() {
 		if slices.Contains(topics, p.topic) && ctx.Err() == nil {

@@ -5,6 +5,7 @@ package upkeep
 import (
 	"context"
 	"math"
+	"slices"
 	"sync"
 	"time"
 )
@@ -29,6 +30,62 @@ func Every(name string, interval time.Duration, do func() error) Task {
 			return do()
 		},
 	}
+}
+
+// Rounds returns a task that calls `do` for one item after the other, each in a step of its own. The first round begins
+// after the delay, and each later one an interval after the one before it began. No step runs during a pause.
+func Rounds[T any](name string, delay, interval time.Duration, paused func() bool, all func() []T, do func(context.Context, T) error) Task {
+	next := time.Now().Add(delay)
+	var began time.Time
+	var left []T
+	return Task{
+		Name: name,
+		At:   func() time.Time { return next },
+		Step: func(ctx context.Context, now time.Time) error {
+			if paused() {
+				next = now.Add(time.Second)
+				return nil
+			}
+			if left == nil {
+				began, left = now, slices.Clone(all())
+			}
+			var err error
+			if len(left) > 0 {
+				err = do(ctx, left[0])
+				left = left[1:]
+			}
+			next = now
+			if len(left) == 0 {
+				left, next = nil, began.Add(interval)
+			}
+			return err
+		},
+	}
+}
+
+// Urgent holds the names for which a task must run now.
+type Urgent struct {
+	Alarm
+	namesMu sync.Mutex
+	names   []string
+}
+
+// Add adds names, and sets the alarm.
+func (u *Urgent) Add(names ...string) {
+	u.namesMu.Lock()
+	defer u.namesMu.Unlock()
+	u.names = append(u.names, names...)
+	u.Set(time.Now())
+}
+
+// Take removes and returns all names, and clears the alarm.
+func (u *Urgent) Take() []string {
+	u.namesMu.Lock()
+	defer u.namesMu.Unlock()
+	names := u.names
+	u.names = nil
+	u.Clear()
+	return names
 }
 
 // Scheduler runs the steps of tasks, one step at a time.
