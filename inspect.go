@@ -133,7 +133,7 @@ type VerifyReport = verify.VerifyReport
 //	txnindex_first       an entry begins at the wrong offset
 //	snapshot_crc         the checksum of a producer snapshot does not hold
 //	snapshot_bad         a producer snapshot is damaged otherwise
-//	checkpoint_bad       a checkpoint or state file is damaged (Warning for seglog.rewound in a log)
+//	checkpoint_bad       a checkpoint or state file is damaged (Warning if the next open copes with it)
 //	orphan               a file of a segment that has no log (Warning)
 //	not_checked          an index was checked without its log (Warning)
 //	leftover             a file that waits to be removed or replaced (Note)

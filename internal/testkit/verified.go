@@ -20,8 +20,8 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// tornState matches the description of a failed write that has torn a state file. Open then uses the other copy, and
-// Verify reports the damage. A crash cannot do that, because the file is one sector.
+// tornState matches the description of a failed write that has torn a state file. Open then uses the other copy. Verify
+// reports damage if that copy says that the log is closed.
 var tornState = regexp.MustCompile(`write \S*seglog\.state\S* \S+: .* after \d+ bytes`)
 
 // removedTxnIndex matches the description of a failed fsync of a transaction index, or of its directory. The log removes

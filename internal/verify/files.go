@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -242,11 +243,13 @@ func (v *verification) checkpointBad(f layout.File, e *checkpoint.CorruptError) 
 // state checks one of the two state files. For the first valid state file, it also compares the state
 // with the end of the log.
 func (v *verification) state(f layout.File, path string) error {
-	state, err := checkpoint.ReadState(v.opts.FS, path)
-	if err == nil { // the other copy may be newer
-		files := checkpoint.StateFiles{FS: v.opts.FS, Dir: v.dir}
-		state, err = files.Read()
+	_, err := checkpoint.ReadState(v.opts.FS, path)
+	files := checkpoint.StateFiles{FS: v.opts.FS, Dir: v.dir}
+	state, bothErr := files.Read() // the other copy may be newer
+	if errors.Is(err, checkpoint.ErrCorrupt) && bothErr == nil && state.Clean == nil {
+		return v.fileProblem(Warning, "checkpoint_bad", f.Name, "it is damaged, as by an interrupted write: the next open uses the other copy")
 	}
+	err = cmp.Or(err, bothErr)
 	tail := v.tail
 	if err != nil || tail == nil || v.ended || tail.unreadable > 0 && tail.reach == 0 || tail.err != nil {
 		return v.parsed(f, err)

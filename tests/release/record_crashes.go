@@ -163,7 +163,8 @@ func run(name string, tiered bool, work func(*seglog.Log) error) {
 		list(c.Disk, "bucket", s.Files)
 		if key := fmt.Sprint(s.Files); !seen[key] {
 			seen[key] = true
-			if s.Refused = describe(&s) != nil; s.Refused {
+			s.Refused = describe(&s) != nil
+			if s.Refused {
 				refused++
 			}
 			recorded.States = append(recorded.States, s)

@@ -60,11 +60,14 @@ func WithoutView(fsys vfs.FS) vfs.FS {
 // tailBesideWriter is tailOf while a writer may be overwriting the batch. It does that only while it has a journal.Tail.
 func (f Files) tailBesideWriter(e manifest.NewEnd) (journal.Tail, error) {
 	t, damaged, err := f.tailOf(e)
-	if damaged {
-		if f.FS, err = journal.ViewTail(f.FS, f.Path); err == nil {
-			t, _, err = f.tailOf(e)
-		}
+	if !damaged {
+		return t, err
 	}
+	f.FS, err = journal.ViewTail(f.FS, f.Path)
+	if err != nil {
+		return t, err
+	}
+	t, _, err = f.tailOf(e)
 	return t, err
 }
 
