@@ -117,9 +117,8 @@ func (l *Log) planSegment(p *Plan, s *segment.Segment) (found SegmentPlan, err e
 }
 
 // endsWith reports whether the log ends with segment i, given the result r of reading that segment.
-// seglog leaves no gap above the recovery point (see rollAfterGapLocked), so such a gap means that
-// the segment lost its tail. A broker, however, does leave gaps, when it compacts or acts as a
-// follower.
+// seglog records each gap that it leaves, so any other gap means that the segment lost its tail.
+// A broker, however, does leave gaps, when it compacts or acts as a follower.
 func (l *Log) endsWith(segments []*segment.Segment, i int, r segment.Recovery) (bool, error) {
 	s, later := segments[i], segments[i+1:]
 	if len(later) > 0 {
@@ -130,12 +129,20 @@ func (l *Log) endsWith(segments []*segment.Segment, i int, r segment.Recovery) (
 			return false, nil
 		case r.Cut == 0 && (l.Files.Foreign() || next <= l.Files.GapsBelow):
 			return false, nil
+		case r.Zeros && l.isListed(s.Base(), end, next): // an interrupted recovery may have left the zeros
+			return false, nil
 		}
 	}
 	if err := l.reaches(s, r); err != nil || r.Cut == 0 && len(later) == 0 {
 		return true, err
 	}
 	return true, l.refuseCut(s, r, later)
+}
+
+// isListed reports whether the manifest has a segment with this end, and a gap from there to the next one.
+func (l *Log) isListed(base, end, next int64) bool {
+	s, listed := l.Files.Manifest().At(base)
+	return listed && s.End == end && s.Next == next
 }
 
 // firstToRecover returns the index of the segment that holds the recovery point, and whether the
