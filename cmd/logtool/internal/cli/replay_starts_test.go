@@ -185,3 +185,22 @@ func TestReplayWritesTheLocalStartOfATieredLogWithoutItsStore(t *testing.T) {
 	require.Equal(t, "0\n0\n", startsAfterDeleting(1))
 	require.Equal(t, "0\n1\norders 0 4\n", startsAfterDeleting(4))
 }
+
+// A broker knows nothing of the manifest, and would serve the records that the truncation has removed.
+func TestReplayCompletesAnInterruptedTruncation(t *testing.T) {
+	dir := t.TempDir()
+	truncated := killedAfter(t, false, func(l *seglog.Log) {
+		require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Dir(l.Dir()))))
+		require.NoError(t, l.TruncateTo(25))
+	})
+	manifest, segment := filepath.Join("orders-0", layout.ManifestName), filepath.Join("orders-0", layout.LogName(0))
+	testkit.WriteFile(t, filepath.Join(dir, manifest), testkit.ReadFile(t, filepath.Join(truncated, manifest)))
+	before, want := testkit.ReadFile(t, filepath.Join(dir, segment)), testkit.ReadFile(t, filepath.Join(truncated, segment))
+	require.Greater(t, len(before), len(want))
+
+	succeeds(t, "replay", dir, "--dry-run")
+	require.Equal(t, before, testkit.ReadFile(t, filepath.Join(dir, segment)))
+	require.NotContains(t, succeeds(t, "replay", dir), "nothing to do")
+	require.Equal(t, want, testkit.ReadFile(t, filepath.Join(dir, segment)))
+	require.Contains(t, succeeds(t, "replay", dir), "nothing to do")
+}
