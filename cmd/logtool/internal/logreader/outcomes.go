@@ -2,6 +2,8 @@ package logreader
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"math"
 	"slices"
 
@@ -94,7 +96,11 @@ func (o *Outcomes) Aborted(ctx context.Context, b record.Batch) (bool, error) {
 		if o.count > maxMarkers {
 			o.markers, o.count, o.next = map[int64][]marker{}, 0, b.NextOffset()
 		}
-		if err := o.readAhead(ctx, producer); err != nil {
+		var cut *seglog.TruncationError
+		if err := o.readAhead(ctx, producer); errors.As(err, &cut) { // its position is beyond the caller's
+			return false, fmt.Errorf("%w: it was truncated to offset %d during the search for a transaction's marker; read again from offset %d",
+				seglog.ErrTruncated, cut.TruncatedTo, min(cut.TruncatedTo, offset))
+		} else if err != nil {
 			return false, err
 		}
 	}
