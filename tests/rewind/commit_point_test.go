@@ -318,6 +318,31 @@ func TestACrashLeavesARemovalDoneOrNotBegun(t *testing.T) {
 	})
 }
 
+// Recovery changes the size of each segment that it reads, so a crash may leave a zero before the gap of a new end.
+func TestACrashInTheRecoveryOfANewEndLosesNothing(t *testing.T) {
+	forEachRemoval(t, func(t *testing.T, s site, disk *logtest.Disk, change func(*seglog.Log) error, allowed []outcome) {
+		if s != alone {
+			return
+		}
+		l := s.open(t, disk, "first")
+		crashes := crashesDuring(disk, func() { require.NoError(t, change(l.Log)) })
+		require.NoError(t, l.close())
+		committed := slices.IndexFunc(crashes, func(c logtest.Crash) bool {
+			return c.Killed && !assert.ObjectsAreEqual(allowed[0], s.requireOpens(t, c.Disk.Kill(), c.String()))
+		})
+		if committed < 0 { // no call follows the commit of a new start
+			return
+		}
+		var want outcome
+		disk = crashes[committed].Disk
+		for _, c := range crashesDuring(disk, func() { want = s.requireOpens(t, disk, "second") }) {
+			if c.Before.Kind == logtest.Truncate {
+				require.Equal(t, want, s.requireOpens(t, c.Disk, c.String()), c.String())
+			}
+		}
+	})
+}
+
 func TestAnErrorLeavesARemovalNotBegunOrFailsTheLog(t *testing.T) {
 	forEachRemoval(t, func(t *testing.T, s site, start *logtest.Disk, change func(*seglog.Log) error, allowed []outcome) {
 		var faults []func(*logtest.Disk)

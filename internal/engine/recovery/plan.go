@@ -129,7 +129,7 @@ func (l *Log) endsWith(segments []*segment.Segment, i int, r segment.Recovery) (
 			return false, nil
 		case r.Cut == 0 && (l.Files.Foreign() || next <= l.Files.GapsBelow):
 			return false, nil
-		case r.Zeros && l.isListed(s.Base(), end, next): // an interrupted recovery may have left the zeros
+		case r.Zeros && l.isKnownGap(s.Base(), end, next): // an interrupted recovery may have left the zeros
 			return false, nil
 		}
 	}
@@ -139,10 +139,10 @@ func (l *Log) endsWith(segments []*segment.Segment, i int, r segment.Recovery) (
 	return true, l.refuseCut(s, r, later)
 }
 
-// isListed reports whether the manifest has a segment with this end, and a gap from there to the next one.
-func (l *Log) isListed(base, end, next int64) bool {
+// isKnownGap reports whether the offsets from `end` to `next`, after the segment `base`, are deleted or a recorded gap.
+func (l *Log) isKnownGap(base, end, next int64) bool {
 	s, listed := l.Files.Manifest().At(base)
-	return listed && s.End == end && s.Next == next
+	return next <= l.Files.State.LogStartOffset || listed && s.End == end && s.Next == next
 }
 
 // firstToRecover returns the index of the segment that holds the recovery point, and whether the

@@ -209,7 +209,7 @@ func TestFormatPagesShowRealCheckpoints(t *testing.T) {
 }
 
 func TestThePackageCommentShowsARealState(t *testing.T) {
-	text := doccomment.Example(t, "../checkpoint/doc.go", "0\n")
+	text := doccomment.Example(t, "../checkpoint/doc.go", "1\n")
 	s, err := checkpoint.ParseState([]byte(text))
 	require.NoError(t, err)
 	require.Equal(t, text, string(checkpoint.AppendState(nil, s)))

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"testing"
@@ -194,7 +195,8 @@ func TestReplayCompletesAnInterruptedTruncation(t *testing.T) {
 		require.NoError(t, l.TruncateTo(25))
 	})
 	manifest, segment := filepath.Join("orders-0", layout.ManifestName), filepath.Join("orders-0", layout.LogName(0))
-	testkit.WriteFile(t, filepath.Join(dir, manifest), testkit.ReadFile(t, filepath.Join(truncated, manifest)))
+	committed, _, _ := bytes.Cut(testkit.ReadFile(t, filepath.Join(truncated, manifest)), []byte("completed"))
+	testkit.WriteFile(t, filepath.Join(dir, manifest), committed)
 	before, want := testkit.ReadFile(t, filepath.Join(dir, segment)), testkit.ReadFile(t, filepath.Join(truncated, segment))
 	require.Greater(t, len(before), len(want))
 
