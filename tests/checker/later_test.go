@@ -163,6 +163,10 @@ func (m *machine) finishLater() {
 	}
 	log, err := m.node.Dir().Partition(reminders, 0)
 	m.must(err)
+	// The last delivery may have ended in the topic of the jobs, and not yet in its target.
+	if !eventually(func() bool { stable, err := log.LastStableOffset(); return stable == log.Offsets().End && err == nil }) {
+		m.found.add(stuck, "a delivery does not end: %v", m.node.Dir().HealthProblems())
+	}
 	counts := map[string]int{}
 	for r, err := range log.Records(ctx, seglog.FromStart, nil) {
 		m.must(err)

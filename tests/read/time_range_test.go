@@ -282,7 +282,7 @@ func TestARangeOpensOnlyTheSegmentsThatMayMatch(t *testing.T) {
 		}
 	}
 	testkit.Eventually(t, func() bool {
-		return strings.Contains(string(testkit.ReadFile(t, filepath.Join(dir, "seglog.manifest"))), "segment 500 600 0 1500 1599")
+		return strings.Contains(string(testkit.ReadFile(t, filepath.Join(dir, "seglog.manifest"))), "times 500 600 1500 1599")
 	})
 	require.NoError(t, l.Close())
 	for _, opts := range []seglog.Options{{ReadOnly: true}, testkit.Quick} {
