@@ -33,14 +33,21 @@ func ExampleLog_CheckPosition() {
 			if !check() {
 				continue
 			}
+			var failure error
 			for r, err := range log.Records(ctx, position, nil) {
-				r = try(r, err)
+				if err != nil {
+					failure = err
+					break
+				}
 				cities[string(r.Key)], position = string(r.Value), r.Offset+1
 				if r.Value == nil {
 					delete(cities, string(r.Key))
 				}
 			}
 			done = check()
+			if done && failure != nil {
+				panic(failure) // the position is valid, so the read has failed for another reason
+			}
 		}
 		fmt.Println(cities)
 	}
