@@ -242,7 +242,11 @@ func (c *Cursor) yieldBackward(ctx context.Context, from int64, yield func(recor
 	for {
 		switch {
 		case c.Prev(ctx):
-			if c.cloned && !yield(*c.Record(), nil) || !c.cloned && !yield(c.cloner.clone(c.Record()), nil) {
+			r := c.Record()
+			if !c.cloned {
+				c.cloner.clone(r)
+			}
+			if !yield(*r, nil) {
 				return nil
 			}
 		case c.err != nil && c.skips(c.err):
@@ -268,21 +272,23 @@ type cloner struct {
 func cloneAll(records []record.Record) {
 	var c cloner
 	for i := range records {
-		records[i] = c.clone(&records[i])
+		c.clone(&records[i])
 	}
 }
 
-func (c *cloner) clone(r *record.Record) record.Record {
+// clone replaces the bytes of r with copies.
+func (c *cloner) clone(r *record.Record) {
 	k, size := len(r.Key), len(r.Key)+len(r.Value)
 	if size > sharedBytes/4 || r.Headers != nil {
-		return r.Clone()
+		*r = r.Clone()
+		return
 	}
 	if len(c.shared)-c.sharedUsed <= size {
 		c.shared, c.sharedUsed = make([]byte, sharedBytes), 0
 	}
 	room := c.shared[c.sharedUsed:]
 	c.sharedUsed += size
-	return record.Record{Offset: r.Offset, Timestamp: r.Timestamp, Key: copyOf(r.Key, room), Value: copyOf(r.Value, room[k:])}
+	r.Key, r.Value = copyOf(r.Key, room), copyOf(r.Value, room[k:])
 }
 
 // copyOf copies b to the start of room.
