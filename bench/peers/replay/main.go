@@ -1,4 +1,4 @@
-// Replay times long reads and pages of seglog beside bbolt, in one process. It prints the medians of the elapsed and the CPU
+// Replay times long reads and pages of seglog beside bbolt and a floor, in one process. It prints the medians of the elapsed and the CPU
 // time for a record. The stores take turns, and each record is checked as in the other benchmarks.
 package main
 
@@ -48,14 +48,14 @@ var reads = []struct {
 	read  read
 	peers []string
 }{
-	{"scan", scan, []string{"bbolt"}},
-	{"backward", backward, []string{"bbolt"}},
+	{"scan", scan, []string{"bbolt", floorName}},
+	{"backward", backward, []string{"bbolt", floorName}},
 	{"next", func(l work.Log) (int64, error) { return step(l, 1, *records, 1, func() int64 { return 0 }) }, []string{"bbolt"}},
 	{"prev", func(l work.Log) (int64, error) { return step(l, 1, *records, -1, func() int64 { return *records - 1 }) }, []string{"bbolt"}},
 	{"one-core", onOneCore, nil},
 	{"16-scans", manyScans, nil},
 	{"page", page, []string{work.PlainReader}},
-	{"seek-back", func(l work.Log) (int64, error) { return step(l, pages, pageRecords, -1, randomOffset) }, nil},
+	{"seek-back", seekBack, []string{work.PlainReader}},
 }
 
 func main() {
@@ -143,14 +143,20 @@ func cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// open returns a store with the records, and writes them at its first use. The plain reader reads seglog's files.
+// open returns a store with the records, and writes them at its first use. The floor and the plain reader read seglog's files.
 func open(store string, s shape) (work.Log, error) {
+	pathOf := func(store string) string {
+		return filepath.Join(*dir, fmt.Sprint(store, "-", *records, "-", s.batch, "-", s.codec))
+	}
+	if store == floorName {
+		return openFloor(pathOf("seglog"))
+	}
 	all := adapters.All()
 	spec := all[slices.IndexFunc(all, func(s work.Spec) bool { return s.Name == store })]
 	if store == "bbolt" { // it has no batches
 		s.batch = 100
 	}
-	path := filepath.Join(*dir, fmt.Sprint(cmp.Or(spec.Of, store), "-", *records, "-", s.batch, "-", s.codec))
+	path := pathOf(cmp.Or(spec.Of, store))
 	if spec.OpenReader != nil && spec.Of != "" {
 		return spec.OpenReader(path)
 	}
@@ -233,6 +239,14 @@ func page(l work.Log) (int64, error) {
 		}
 	}
 	return pages * pageRecords, nil
+}
+
+// seekBack reads pages backwards with a cursor. The plain reader has none, and reads them forwards.
+func seekBack(l work.Log) (int64, error) {
+	if _, ok := l.(work.Stepper); !ok {
+		return page(l)
+	}
+	return step(l, pages, pageRecords, -1, randomOffset)
 }
 
 // step makes several seeks with one cursor, and reads n records after each.
