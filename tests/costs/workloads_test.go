@@ -34,7 +34,7 @@ var workloads = []workload{
 	{"served consumer", servedConsumer, counts{8, 5000, 8192, 12, 20, 16, 4, 24, 20}},
 	{"many groups", manyGroups, counts{160, 1024, 4096, 165, 1600, 450, 4, 350, 20}},
 	{"many partitions", manyPartitions, counts{410, 1024, 4096, 620, 3000, 1400, 4, 1400, 20}},
-	{"truncations", truncations, counts{4, 1024, 1024, 6, 2300, 400, 400, 24, 20}},
+	{"truncations", truncations, counts{4, 1024, 1024, 6, 2300, 520, 400, 36, 20}},
 	{"transactions", transactions, counts{14, 1024, 1024, 20, 1500, 48, 4, 32, 20}},
 	{"idle", idle, counts{48, 1024, 2048, 72, 60, 48, 4, 140, 20}},
 }
