@@ -50,6 +50,15 @@ func (f Files) Offload(start, local int64) error {
 		}
 		return nil // the removal of the files records the start, if need be without free space
 	}
+	err := f.offloadFirst(start, local)
+	// The spare file may have taken the last free space. It is made again once the offloaded files are removed.
+	if vfs.IsNoSpace(err) && !errors.Is(err, vfs.ErrUnknownOutcome) && tier.RemoveSpare(f.FS, f.Path) == nil {
+		err = f.offloadFirst(start, local)
+	}
+	return err
+}
+
+func (f Files) offloadFirst(start, local int64) error {
 	if err := f.mark(); err != nil {
 		return err
 	}
